@@ -143,6 +143,7 @@ func (o *awsApplyOptions) connect(ctx context.Context, s *session, region string
 	o.stack.Invoke = func(ctx context.Context, operation string, request []byte) ([]byte, error) {
 		return service.Invoke(ctx, call, operation, request)
 	}
+	o.stack.StartError = func(request []byte) string { return awsbatch.StartError(call, request) }
 	return nil
 }
 
@@ -188,12 +189,16 @@ func stackError(ctx context.Context, report *awsstack.Report, err error) error {
 
 // leftOutNotes say what follows from leaving out a type, where that is easily missed.
 var leftOutNotes = map[string]string{
-	"AWS::Events::Rule":          "no job is submitted by it, and no event is delivered",
-	"AWS::Scheduler::Schedule":   "no job is submitted by it",
-	"AWS::CloudFormation::Stack": "apply its template separately",
+	"AWS::Events::Rule":           "no job is submitted by it, and no event is delivered",
+	"AWS::Scheduler::Schedule":    "no job is submitted by it",
+	"AWS::CloudFormation::Stack":  "apply its template separately",
+	"AWS::SecretsManager::Secret": "store its value under its name, with `volley aws set --secret`",
 }
 
 func printStackReport(a *app, r *awsstack.Report, dryRun bool) error {
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(a.err, "warning:", render.Clean(warning))
+	}
 	var b strings.Builder
 	if len(r.Changes) > 0 {
 		t := render.Table{Header: []string{"RESOURCE", "TYPE", "NAME", "RESULT"}, Style: a.outStyle()}

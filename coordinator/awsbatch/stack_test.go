@@ -7,11 +7,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
 
+	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/awsstack"
 	"github.com/volley-batch/volley/internal/cloudformation"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -78,6 +80,7 @@ func newStack(h *harness, name string) awsstack.Stack {
 	call := h.newCall()
 	return awsstack.Stack{
 		Name: name, Scope: call.Scope, Records: volleyv1.NewAwsServiceClient(h.conn),
+		StartError: func(request []byte) string { return awsbatch.StartError(call, request) },
 		Invoke: func(ctx context.Context, operation string, request []byte) ([]byte, error) {
 			return h.service.Invoke(ctx, call, operation, request)
 		},
@@ -284,6 +287,7 @@ func TestStackOwnership(t *testing.T) {
 	adopter.Name = "b"
 	wantApply(h, "t.yaml:2: E: the compute environment e belongs to the stack a", adopter, environment)
 	wantApply(h, "created b-Q", b, queue)
+	wantApply(h, "updated b-Q", b, strings.Replace(queue, "!ImportValue env", "e", 1))
 
 	// What another stack uses stays, and stays enabled.
 	wantApply(h, "E: delete the compute environment e: Cannot delete, found existing JobQueue relationship", a, "")
@@ -322,6 +326,7 @@ func TestBadStacksChangeNothing(t *testing.T) {
 		{"Image: host", `Image: !Join [":", [!Ref Role, !Select [0, !Ref Subnets]]]`, "t.yaml:17: Job.ContainerProperties.Image needs a resource that is left out: pass --resource Role=VALUE\n" +
 			"t.yaml:17: Job.ContainerProperties.Image needs a parameter that has no value: pass --parameter Subnets=VALUE"},
 		{"Environment: [", "Environs: [", `t.yaml:22: Job.ContainerProperties has no property "Environs"; it has: Command,`},
+		{"Priority: !Ref Version", "Priorty: 1", `t.yaml:26: Queue has no property "Priorty"; did you mean Priority?`},
 		{"[echo, !Ref Version]", "echo", "t.yaml:18: Job.ContainerProperties.Command must be a list, not a single value"},
 		{`"false"`, "maybe", `t.yaml:20: Job.ContainerProperties.Privileged is "maybe": it must be true or false`},
 		{"Priority: !Ref Version", "Priority: 1.5", `t.yaml:26: Queue.Priority is "1.5": it must be a whole number`},
@@ -335,4 +340,90 @@ func TestBadStacksChangeNothing(t *testing.T) {
 		wantApply(h, c[2], newStack(h, "s"), strings.Replace(stackTemplate, c[0], c[1], 1))
 	}
 	wantNoStack(h)
+}
+
+func TestImportedExportsStay(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	const queue = "Resources:\n  Q:\n    Type: AWS::Batch::JobQueue\n    Properties: {JobQueueName: shared, Priority: 1, ComputeEnvironmentOrder: [{Order: 1, ComputeEnvironment: volley}]}\n"
+	const exporter = queue + "Outputs: {Q: {Value: !Ref Q, Export: {Name: Queue}}, Other: {Value: a, Export: {Name: Other}}}"
+	const importer = "Resources:\n  D:\n    Type: AWS::Batch::JobDefinition\n    Properties: {Type: container, ContainerProperties: {Image: host, Vcpus: 1, Memory: 64, Command: [!ImportValue Queue]}}\n"
+	const refusal = "the export Queue cannot be deleted, because the stack app imports it"
+	infra, app := newStack(h, "infra"), newStack(h, "app")
+	wantApply(h, "created shared", infra, exporter)
+	wantApply(h, "created app-D:1", app, importer)
+	wantApply(h, refusal, infra, "")
+	wantApply(h, refusal, infra, queue)
+	wantApply(h, `the export Queue cannot change from "`+arnPrefix+`job-queue/shared" to`, infra, strings.Replace(exporter, "shared", "renamed", 1))
+	if describeQueue(h, "shared")["state"] != "ENABLED" || describeQueue(h, "renamed") != nil {
+		t.Fatal("a refused apply has changed the queues")
+	}
+	wantApply(h, "updated shared", infra, strings.NewReplacer("Priority: 1", "Priority: 2", "Value: a", "Value: b").Replace(exporter))
+
+	// After a failed update the old revision is there, and still uses the export.
+	wantApply(h, "t.yaml:2: D: Memory must be", app, strings.NewReplacer("!ImportValue Queue", "x", "64", "1").Replace(importer))
+	wantApply(h, refusal, infra, "")
+
+	// A value that is given by hand is no import.
+	template, _ := cloudformation.Parse("t.yaml", []byte(importer))
+	if _, err := app.Apply(t.Context(), template, awsstack.Values{Imports: map[string]string{"Queue": "default"}}); err != nil {
+		t.Fatal(err)
+	}
+	wantApply(h, "deleted shared", infra, "")
+
+	wantApply(h, "created shared", infra, exporter)
+	wantApply(h, "updated app-D:3", app, importer)
+	wantApply(h, "deleted app-D", app, "")
+	wantApply(h, "deleted shared", infra, "")
+}
+
+func TestStackWithNewPropertiesAndWarnings(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	const text = `Resources:
+  E:
+    Type: AWS::Batch::ComputeEnvironment
+    Properties:
+      Type: MANAGED
+      EcsSettings: {ContainerInsights: ENABLED}
+      ComputeResources:
+        Type: ECS_MANAGED_INSTANCES
+        MaxvCpus: 4
+        CapacityTags: {Team: a}
+        ManagedInstancesProvider: {InfrastructureRoleArn: !GetAtt Role.Arn, InstanceLaunchTemplate: {StorageConfiguration: {StorageSizeGiB: "9"}}}
+        Tomorrow: !Ref Role
+  Q:
+    Type: AWS::Batch::JobQueue
+    Properties: {Priority: 1, JobQueueType: ECS_MANAGED_INSTANCES, ComputeEnvironmentOrder: [{Order: 1, ComputeEnvironment: !Ref E}], Tomorrow: 1}
+  D:
+    Type: AWS::Batch::JobDefinition
+    Properties:
+      Type: container
+      PlatformCapabilities: [MANAGED_INSTANCES]
+      EcsProperties:
+        TaskProperties:
+        - NetworkMode: host
+          NetworkConfiguration: {Tomorrow: 1}
+          Volumes: [{Name: data, EfsVolumeConfiguration: {FileSystemId: fs-1}}]
+          Containers: [{Image: host, MountPoints: [{SourceVolume: data, ContainerPath: /data}], Secrets: [{Name: U, ValueFrom: !Ref Secret}]}]
+  Role: {Type: "AWS::IAM::Role"}
+  Secret: {Type: "AWS::SecretsManager::Secret", Properties: {Name: prod/db}}
+`
+	s, dry := newStack(h, "s"), newStack(h, "s")
+	dry.DryRun = true
+	for _, stack := range []awsstack.Stack{dry, s} {
+		got := wantApply(h, "created s-E, created s-Q, created s-D:1", stack, text).Warnings
+		if !slices.EqualFunc(got, []string{
+			`t.yaml:12: E.ComputeResources has the property "Tomorrow", which Volley does not know`,
+			`t.yaml:15: Q has the property "Tomorrow"`,
+			`t.yaml:24: D.EcsProperties.TaskProperties[0].NetworkConfiguration has the property "Tomorrow"`,
+			`t.yaml:16: every job of D will fail to start: the volume "data" is in EFS`,
+		}, strings.HasPrefix) {
+			t.Errorf("the warnings are %q", got)
+		}
+	}
+	wantMembers(t, describeEnvironment(h, "s-E"), `{"ecsSettings": {"containerInsights": "ENABLED"}, "computeResources": {"type": "ECS_MANAGED_INSTANCES", "maxvCpus": 4,
+		"capacityTags": {"Team": "a"}, "managedInstancesProvider": {"instanceLaunchTemplate": {"storageConfiguration": {"storageSizeGiB": 9}}}}}`)
+	wantApply(h, "updated s-E", s, strings.NewReplacer("EcsSettings:", "#", "CapacityTags:", "#", "ManagedInstancesProvider:", "#").Replace(text))
+	wantMembers(t, describeEnvironment(h, "s-E"), `{"ecsSettings": null, "computeResources": {"type": "ECS_MANAGED_INSTANCES", "maxvCpus": 4}}`)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/cloudformation"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // object is a JSON object of the API.
@@ -21,6 +22,9 @@ type converter struct {
 	missing []missingValue
 	// dropped has the names of optional properties that lack a value.
 	dropped []string
+	// affectsJobs is set while the properties at hand can change what a job computes.
+	affectsJobs bool
+	warnings    []string
 }
 
 // missingValue is an input, and the path of a property that needs it.
@@ -115,12 +119,10 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 		// For years CloudFormation took the API's spelling too.
 		i := slices.IndexFunc(properties, func(p property) bool { return strings.EqualFold(p.name, m.Key) })
 		if i < 0 {
-			var names []string
-			for _, p := range properties {
-				names = append(names, p.name)
+			if err := c.skipUnknown(path, properties, v, m); err != nil {
+				return nil, err
 			}
-			slices.Sort(names)
-			return nil, c.template.Errorf(m.Line, "%s has no property %.80q; it has: %s", path, m.Key, strings.Join(names, ", "))
+			continue
 		}
 		p, given := properties[i], m.Value
 		if p.name == "Tags" && given.Kind == cloudformation.List {
@@ -130,8 +132,10 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 		if p.optional && given.Kind == cloudformation.Scalar && given.Text == "" {
 			continue
 		}
-		before := len(c.missing)
+		before, affectsJobs := len(c.missing), c.affectsJobs
+		c.affectsJobs = affectsJobs && !p.optional
 		value, err := c.convert(path+"."+p.name, p.kind, given)
+		c.affectsJobs = affectsJobs
 		if err != nil {
 			return nil, err
 		}
@@ -150,6 +154,29 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 		}
 	}
 	return o, nil
+}
+
+// maxTypos is the distance up to which an unknown property is taken for a misspelling.
+const maxTypos = 2
+
+// skipUnknown warns of a member m of v that is none of the properties, since AWS may have added it. It
+// refuses one that looks misspelled, or that jobs might depend on.
+func (c *converter) skipUnknown(path string, properties []property, v *cloudformation.Value, m cloudformation.Member) error {
+	var names, absent []string
+	for _, p := range properties {
+		if names = append(names, p.name); v.Get(p.name) == nil {
+			absent = append(absent, p.name)
+		}
+	}
+	if meant := sharding.NearestWordWithin(m.Key, absent, maxTypos); meant != "" {
+		return c.template.Errorf(m.Line, "%s has no property %.80q; did you mean %s?", path, m.Key, meant)
+	}
+	if c.affectsJobs {
+		slices.Sort(names)
+		return c.template.Errorf(m.Line, "%s has no property %.80q; it has: %s", path, m.Key, strings.Join(names, ", "))
+	}
+	c.warnings = append(c.warnings, c.template.Errorf(m.Line, "%s has the property %.80q, which Volley does not know: it is left out", path, m.Key).Error())
+	return nil
 }
 
 // tagsAsMap converts the list of Key and Value that other types of resources have. Any other list stays as it is.

@@ -24,9 +24,10 @@ type reconciler struct {
 	dryRun, adopt bool
 	record        *record
 	// saved is the JSON that the coordinator has; empty: none.
-	saved  string
-	others map[string]*record
-	report *Report
+	saved      string
+	others     map[string]*record
+	report     *Report
+	startError func(request []byte) string
 }
 
 func (r *reconciler) encode() string {
@@ -53,6 +54,53 @@ func (r *reconciler) save(ctx context.Context) (err error) {
 	}
 	r.saved = text
 	return nil
+}
+
+// addImports records the exports among names, before a resource uses them. overruled has the values given by hand.
+func (r *reconciler) addImports(names []string, overruled map[string]string) {
+	for _, name := range names {
+		if _, byHand := overruled[name]; !byHand && !slices.Contains(r.record.Imports, name) {
+			r.record.Imports = append(r.record.Imports, name)
+		}
+	}
+	slices.Sort(r.record.Imports)
+}
+
+// setExports refuses to remove or change an export that another stack imports, as CloudFormation does.
+func (r *reconciler) setExports(exports map[string]string) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(r.record.Exports)) {
+		value, stays := exports[name]
+		if stays && value == r.record.Exports[name] {
+			continue
+		}
+		change := "be deleted"
+		if stays {
+			change = fmt.Sprintf("change from %.300q to %.300q", r.record.Exports[name], value)
+		}
+		for _, other := range slices.Sorted(maps.Keys(r.others)) {
+			if slices.Contains(r.others[other].Imports, name) {
+				errs = append(errs, fmt.Errorf("the export %.200s cannot %s, because the stack %s imports it: "+
+					"first delete that stack, or apply it without the import or with --import %.200[1]s=VALUE", name, change, other))
+			}
+		}
+	}
+	if len(errs) == 0 {
+		r.record.Exports = exports
+	}
+	return errors.Join(errs...)
+}
+
+// noteWarnings adds those of w to the report.
+func (r *reconciler) noteWarnings(file string, w *wanted) {
+	r.report.Warnings = append(r.report.Warnings, w.warnings...)
+	if w.kind.kind != awsid.JobDefinition {
+		return
+	}
+	request, _ := json.Marshal(w.request) // It has been encoded for its hash.
+	if reason := r.startError(request); reason != "" {
+		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: every job of %s will fail to start: %s", file, w.Line, w.ID, reason))
+	}
 }
 
 // put creates or updates a resource, and returns its ARN.

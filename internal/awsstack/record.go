@@ -19,6 +19,8 @@ type record struct {
 	Source    string            `json:"source"`
 	Resources []*ownedResource  `json:"resources"`
 	Exports   map[string]string `json:"exports,omitempty"`
+	// Imports names the exports of other stacks that its resources and outputs use.
+	Imports []string `json:"imports,omitempty"`
 }
 
 // ownedResource is a resource that a stack has created, or is about to create.

@@ -144,7 +144,7 @@ func createEnvironment(ctx context.Context, api batchAPI, name string, request o
 // updateEnvironment empties the settings that have left the template, since an update keeps those that it does not name.
 func updateEnvironment(ctx context.Context, api batchAPI, name string, live, request object) error {
 	update := withDefaults(request, object{"computeEnvironment": name, "state": "ENABLED"})
-	for _, member := range []string{"serviceRole", "context", "updatePolicy", "unmanagedvCpus"} {
+	for _, member := range []string{"serviceRole", "context", "updatePolicy", "unmanagedvCpus", "ecsSettings"} {
 		if live[member] != nil && update[member] == nil {
 			update[member] = emptyLike(live[member])
 		}
@@ -170,6 +170,8 @@ func emptyLike(v any) any {
 		return []any{}
 	case float64:
 		return 0
+	case bool:
+		return false
 	}
 	return ""
 }

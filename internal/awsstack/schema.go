@@ -12,15 +12,29 @@ import (
 // makes a list. A "?" marks what has no effect on any job here, and so is dropped if its value is missing.
 var shapes = map[string]string{
 	"ComputeEnvironment": `ComputeEnvironmentName Type State ComputeResources:ComputeResources ?UnmanagedvCpus:int ?ServiceRole ?Tags:map
-		?UpdatePolicy:UpdatePolicy ?EksConfiguration:EksConfiguration ?Context ?ReplaceComputeEnvironment:bool`,
+		?UpdatePolicy:UpdatePolicy ?EksConfiguration:EksConfiguration ?EcsSettings:EcsSettings ?Context ?ReplaceComputeEnvironment:bool`,
 	"ComputeResources": `?Type MaxvCpus:int ?MinvCpus:int ?DesiredvCpus:int ?AllocationStrategy ?BidPercentage:int ?Ec2Configuration:[]Ec2Configuration
 		?Ec2KeyPair ?ImageId ?InstanceRole ?InstanceTypes:[] ?LaunchTemplate:LaunchTemplate ?PlacementGroup ?ScalingPolicy:ScalingPolicy
-		?SecurityGroupIds:[] ?SpotIamFleetRole ?Subnets:[] ?Tags:map ?UpdateToLatestImageVersion:bool`,
-	"Ec2Configuration": `ImageType ImageIdOverride ImageKubernetesVersion`,
+		?SecurityGroupIds:[] ?SpotIamFleetRole ?Subnets:[] ?Tags:map ?UpdateToLatestImageVersion:bool ?CapacityTags:map
+		?ManagedInstancesProvider:ManagedInstancesProvider`,
+	"Ec2Configuration": `ImageType ImageIdOverride ImageKubernetesVersion BatchImageStatus`,
 	"LaunchTemplate":   `LaunchTemplateId LaunchTemplateName Version UserdataType Overrides:[]LaunchTemplate TargetInstanceTypes:[]`,
 	"ScalingPolicy":    `MinScaleDownDelayMinutes:int`,
 	"UpdatePolicy":     `JobExecutionTimeoutMinutes:int TerminateJobsOnUpdate:bool`,
-	"EksConfiguration": `EksClusterArn KubernetesNamespace`,
+	"EksConfiguration": `EksClusterArn KubernetesNamespace AccessEntry:EksAccessEntry`,
+	"EksAccessEntry":   `DesiredState Status`,
+	"EcsSettings":      `ContainerInsights`,
+
+	"ManagedInstancesProvider": `?InfrastructureRoleArn PropagateTags InstanceLaunchTemplate:InstanceLaunchTemplate InfrastructureOptimization:InfrastructureOptimization`,
+	"InstanceLaunchTemplate": `?Ec2InstanceProfileArn ?NetworkConfiguration:InstanceNetwork InstanceRequirements:InstanceRequirements CapacityOptionType
+		StorageConfiguration:InstanceStorage LocalStorageConfiguration:LocalStorage Monitoring FipsEnabled:bool ?CapacityReservations:CapacityReservations
+		InstanceMetadataTagsPropagation:bool`,
+	"InstanceNetwork":            `Subnets:[] SecurityGroups:[]`,
+	"InstanceRequirements":       `AllowedInstanceTypes:[]`,
+	"InstanceStorage":            `StorageSizeGiB:int`,
+	"LocalStorage":               `UseLocalStorage:bool`,
+	"CapacityReservations":       `ReservationGroupArn ReservationPreference`,
+	"InfrastructureOptimization": `ScaleInAfter:int`,
 
 	"JobQueue": `JobQueueName JobQueueType State Priority:int SchedulingPolicyArn ComputeEnvironmentOrder:[]ComputeEnvironmentOrder
 		ServiceEnvironmentOrder:[]ServiceEnvironmentOrder JobStateTimeLimitActions:[]JobStateTimeLimitAction ?Tags:map`,
@@ -50,7 +64,7 @@ var shapes = map[string]string{
 
 	"Container":             containerShape + taskShape + `Vcpus:int Memory:int ?JobRoleArn ?InstanceType ?FargatePlatformConfiguration:FargatePlatform`,
 	"EcsProperties":         `TaskProperties:[]EcsTask`,
-	"EcsTask":               taskShape + `Containers:[]EcsContainer IpcMode PidMode ?PlatformVersion ?TaskRoleArn`,
+	"EcsTask":               taskShape + `Containers:[]EcsContainer IpcMode PidMode ?NetworkMode ?PlatformVersion ?TaskRoleArn`,
 	"EcsContainer":          containerShape + `Name Essential:bool DependsOn:[]ContainerDependency ?FirelensConfiguration:Firelens StartTimeout:int StopTimeout:int`,
 	"ContainerDependency":   `Condition ContainerName`,
 	"Firelens":              `Type Options:map`,
@@ -76,19 +90,23 @@ var shapes = map[string]string{
 
 	"EksProperties": `PodProperties:EksPod`,
 	"EksPod": `Containers:[]EksContainer InitContainers:[]EksContainer Volumes:[]EksVolume ShareProcessNamespace:bool ?DnsPolicy ?HostNetwork:bool
-		?ImagePullSecrets:[]ImagePullSecret ?Metadata:EksMetadata ?ServiceAccountName`,
+		?ImagePullSecrets:[]ImagePullSecret ?Metadata:EksMetadata ?ServiceAccountName SecurityContext:EksPodSecurityContext`,
 	"EksContainer": `Name Image ?ImagePullPolicy Command:[] Args:[] Env:[]NameAndValue Resources:EksResources SecurityContext:EksSecurityContext
 		VolumeMounts:[]EksVolumeMount`,
-	"EksResources":       `Limits:map Requests:map`,
-	"EksSecurityContext": `AllowPrivilegeEscalation:bool Privileged:bool ReadOnlyRootFilesystem:bool RunAsGroup:int RunAsNonRoot:bool RunAsUser:int`,
-	"EksVolumeMount":     `Name MountPath ReadOnly:bool SubPath`,
-	"EksVolume":          `Name EmptyDir:EksEmptyDir HostPath:EksHostPath PersistentVolumeClaim:EksVolumeClaim Secret:EksSecret`,
-	"EksEmptyDir":        `Medium SizeLimit`,
-	"EksHostPath":        `Path`,
-	"EksVolumeClaim":     `ClaimName ReadOnly:bool`,
-	"EksSecret":          `Optional:bool SecretName`,
-	"EksMetadata":        `Annotations:map Labels:map Namespace`,
-	"ImagePullSecret":    `Name`,
+	"EksResources": `Limits:map Requests:map`,
+	"EksSecurityContext": `AllowPrivilegeEscalation:bool Privileged:bool ReadOnlyRootFilesystem:bool RunAsGroup:int RunAsNonRoot:bool RunAsUser:int
+		Capabilities:EksCapabilities SeccompProfile:EksSeccompProfile`,
+	"EksPodSecurityContext": `FsGroup:int RunAsGroup:int RunAsNonRoot:bool RunAsUser:int SeccompProfile:EksSeccompProfile`,
+	"EksCapabilities":       `Add:[] Drop:[]`,
+	"EksSeccompProfile":     `Type LocalhostProfile`,
+	"EksVolumeMount":        `Name MountPath ReadOnly:bool SubPath`,
+	"EksVolume":             `Name EmptyDir:EksEmptyDir HostPath:EksHostPath PersistentVolumeClaim:EksVolumeClaim Secret:EksSecret`,
+	"EksEmptyDir":           `Medium SizeLimit`,
+	"EksHostPath":           `Path`,
+	"EksVolumeClaim":        `ClaimName ReadOnly:bool`,
+	"EksSecret":             `Optional:bool SecretName`,
+	"EksMetadata":           `Annotations:map Labels:map Namespace`,
+	"ImagePullSecret":       `Name`,
 }
 
 // ContainerProperties has both of these. EcsProperties has one for the task and one for each container.

@@ -33,6 +33,8 @@ type Stack struct {
 	Scope   awsid.Scope
 	Invoke  Invoker
 	Records volleyv1.AwsServiceClient
+	// StartError takes a request of RegisterJobDefinition, and returns why none of its jobs would start, or "".
+	StartError func(request []byte) string
 }
 
 // Values are the inputs of a template, as in [cloudformation.Inputs]. Imports overrule the exports of other stacks.
@@ -78,6 +80,8 @@ type Report struct {
 	Changes []Change
 	LeftOut []*cloudformation.Resource
 	Outputs []Output
+	// Warnings begin with file and line.
+	Warnings []string
 }
 
 // Apply makes the stack's resources those of the template. The report is never nil.
@@ -88,7 +92,9 @@ func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, values Val
 // Delete deletes the stack and its resources. The report is never nil.
 func (s Stack) Delete(ctx context.Context) (*Report, error) {
 	return s.run(ctx, func(r *reconciler) error {
-		r.record.Exports = nil
+		if err := r.setExports(nil); err != nil {
+			return err
+		}
 		return r.removeOthers(ctx, nil)
 	})
 }
@@ -129,7 +135,7 @@ func (s Stack) open(ctx context.Context, dryRun bool) (*reconciler, error) {
 		return nil, err
 	}
 	r := &reconciler{
-		api: batchAPI{s.Scope, s.Invoke}, records: s.Records, name: name, dryRun: dryRun, adopt: s.Adopt,
+		api: batchAPI{s.Scope, s.Invoke}, records: s.Records, name: name, dryRun: dryRun, adopt: s.Adopt, startError: s.StartError,
 		record: cmp.Or(records[name], &record{}), others: records, report: &Report{Stack: name, Existed: records[name] != nil},
 	}
 	if records[name] != nil {
@@ -183,10 +189,12 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 			if i := slices.IndexFunc(applied, func(o *wanted) bool { return o.kind == w.kind && o.name == w.name }); i >= 0 {
 				return t.Errorf(w.Line, "%s and %s are both the %s %s", applied[i].ID, w.ID, w.kind.noun(), w.name)
 			}
+			r.addImports(e.Imported(), values.Imports)
 			if arn, err = r.put(ctx, w); err != nil {
 				return fmt.Errorf("%s:%d: %s: %w", t.File, w.Line, w.ID, err)
 			}
 			applied = append(applied, w)
+			r.noteWarnings(t.File, w)
 		}
 		e.SetAttribute(w.ID, arn)
 		e.SetAttribute(w.ID+"."+w.kind.arnAttribute, arn)
@@ -199,7 +207,12 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 		return err
 	}
 	r.report.LeftOut = left
-	return r.removeOthers(ctx, applied)
+	if err = r.removeOthers(ctx, applied); err == nil {
+		// Now nothing uses the imports of an earlier apply.
+		r.record.Imports = nil
+	}
+	r.addImports(e.Imported(), values.Imports)
+	return err
 }
 
 // noteOutputs puts the outputs into the report, and the exports into the record.
@@ -208,7 +221,7 @@ func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Ev
 	if err != nil {
 		return err
 	}
-	r.record.Exports = map[string]string{}
+	exports := map[string]string{}
 	for _, o := range outputs {
 		known := o.Value.Kind == cloudformation.Scalar
 		r.report.Outputs = append(r.report.Outputs, Output{Name: o.Name, Value: o.Value.Text, Unknown: !known})
@@ -220,9 +233,9 @@ func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Ev
 				return t.Errorf(o.Export.Line, "the stack %s exports %.200q already", name, o.Export.Text)
 			}
 		}
-		r.record.Exports[o.Export.Text] = o.Value.Text
+		exports[o.Export.Text] = o.Value.Text
 	}
-	return nil
+	return r.setExports(exports)
 }
 
 // maxMissingShown keeps the error readable.

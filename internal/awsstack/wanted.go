@@ -28,8 +28,8 @@ type wanted struct {
 	// retain and retainReplaced are DeletionPolicy and UpdateReplacePolicy.
 	retain, retainReplaced bool
 	// keepRevisions is SkipDeregisterOnUpdate.
-	keepRevisions bool
-	dropped       []string
+	keepRevisions     bool
+	dropped, warnings []string
 	// missing is what the request lacks. If it lacks anything, the other fields may be incomplete.
 	missing []missingValue
 }
@@ -37,7 +37,7 @@ type wanted struct {
 // evaluateResource needs the attributes of the resources that r refers to.
 func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, stack string, r *cloudformation.Resource) (*wanted, error) {
 	w := &wanted{Resource: r, kind: resourceTypes[typeRank(r.Type)], request: object{}}
-	c := &converter{template: t}
+	c := &converter{template: t, affectsJobs: w.kind.kind == awsid.JobDefinition}
 	condition, err := e.Condition(r.Body)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, s
 	if w.retainReplaced, err = evaluateRetain(c, e, r, "UpdateReplacePolicy"); err != nil {
 		return nil, err
 	}
-	w.missing, w.dropped = c.missing, c.dropped
+	w.missing, w.dropped, w.warnings = c.missing, c.dropped, c.warnings
 
 	// These are for CloudFormation, not for the API.
 	retention, _ := w.request["resourceRetentionPolicy"].(object)

@@ -34,6 +34,7 @@ var layers = []layer{
 	{folder: "internal", allow: []string{"proto"}, reason: "plumbing that every layer may use cannot know a layer"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{folder: "internal/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
+	{folder: "internal/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
 	{folder: "internal/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{
@@ -112,7 +113,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/definition", "internal"},
-		testsAbove: []string{"worker", "coordinator"}, tests: []string{"client"},
+		testsAbove: []string{"worker", "coordinator"}, tests: []string{"client", "internal/awsstack"},
 		reason: "a second face on the same commands, never a second engine",
 	},
 	{
