@@ -127,6 +127,19 @@ func TestPlacementNamesAPoolByMembership(t *testing.T) {
 	c.wantPoolSlots(map[string]uint64{"p@b": 2, "p@c": 1})
 }
 
+// TestPlacementInPoolNamedVolley: in the first release that name was like any other.
+func TestPlacementInPoolNamedVolley(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("a", 2)
+	spec := cpus2(1)
+	spec.Placement = &volleyv1.Placement{Pool: state.BuiltInPool}
+	c.submitUnderQuota("ann", 100, spec)
+	c.wantPoolSlots(map[string]uint64{})
+	c.setPools("q", state.BuiltInPool)
+	c.wantPoolSlots(map[string]uint64{"volley@a": 2})
+}
+
 // TestPoolChangesStopNothing: tasks that run go on, and those that have not started are taken back.
 func TestPoolChangesStopNothing(t *testing.T) {
 	t.Parallel()

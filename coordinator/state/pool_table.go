@@ -133,6 +133,8 @@ func (t *PoolTable) admits(p *Place, pool string, w *Worker) bool {
 		return false
 	case named == "" && len(ofQueue) == 0 && pool != BuiltInPool:
 		return false
+	case named == BuiltInPool && len(ofQueue) == 0 && w.Pool() != BuiltInPool:
+		return false // job files of the first release mean the workers with `--pool volley`
 	}
 	return t.StartsTasksOn(pool, w)
 }
