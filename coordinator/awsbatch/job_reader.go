@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -48,14 +49,14 @@ func (r *jobReader) readJobs(ctx context.Context, call *Call, ids []string, with
 		if err != nil {
 			return nil, err
 		}
-		first, jobs := len(views), map[string]*describedJob{}
+		first, jobs, now := len(views), map[string]*describedJob{}, time.Now().UnixMilli()
 		for n, d := range response.GetJobs() {
 			id, separator := part[response.GetPositions()[n]], byte(0)
 			if at := strings.IndexAny(id, ":#"); at >= 0 {
 				id, separator = id[:at], id[at]
 			}
 			if d.GetJob() != nil {
-				jobs[id] = &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), explanation: response.GetExplanations()[id]}
+				jobs[id] = &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), explanation: response.GetExplanations()[id], readAt: now}
 			}
 			// Volley also takes 17:0 for a plain job, and 17:1 for a rank.
 			if job := jobs[id]; job != nil && (separator != ':' || job.GetArray()) {

@@ -30,21 +30,14 @@ func countsByState(c *volleyv1.Counts) [len(statusNames)]uint64 {
 
 func hasEnded(s volleyv1.JobState) bool { return s == stateSucceeded || s == stateFailed }
 
-// blockedPrefixes begin the statusReason of a job that would not start even if all other work ended. Nextflow may
-// terminate a job for MISCONFIGURATION, so a job that only waits for room, or for a node to come back, never has it.
-var blockedPrefixes = map[volleyv1.BlockCause]string{
-	volleyv1.BlockCause_BLOCK_CAUSE_NO_NODES:      "CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY - ",
-	volleyv1.BlockCause_BLOCK_CAUSE_POOL_LIMIT:    "MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE - ",
-	volleyv1.BlockCause_BLOCK_CAUSE_NODE_SIZE:     "MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT - ",
-	volleyv1.BlockCause_BLOCK_CAUSE_POOL_DISABLED: "ACTION_REQUIRED - ",
-}
-
 // describedJob is what all views of one job in a response share.
 type describedJob struct {
 	*volleyv1.Job
 	dependsOn   []*volleyv1.Dependency
 	explanation *volleyv1.ExplainJobResponse // may be nil
 	template    *jobTemplate
+	// readAt is when the coordinator has described it, in Unix milliseconds; 0: not known.
+	readAt int64
 	// sharedMembers is the JSON that all its details have; nil until the first is written.
 	sharedMembers []byte
 }
@@ -130,8 +123,9 @@ func (v jobView) stoppedAt() int64 {
 	case v.endedWithAttempt():
 		return attemptStop(v.currentAttempt())
 	}
-	// It is not recorded when a child was cancelled, but clients take a job without stoppedAt for one that goes on.
-	return max(cmp.Or(v.job.GetStoppedAt(), v.job.GetCreatedAt()), v.startedAt(), attemptStop(v.currentAttempt()))
+	// When a waiting child was cancelled or lost its dependency is not recorded, but clients take a job without
+	// stoppedAt for one that goes on. So it gets the latest time that it can have been, which is never before its cause.
+	return max(cmp.Or(v.job.GetStoppedAt(), v.job.readAt), v.job.GetCreatedAt(), v.startedAt())
 }
 
 // isCancelled and isTerminated say whether that was asked for, and has reached it.
@@ -147,10 +141,23 @@ func (v jobView) isCancelled() bool {
 }
 
 func (v jobView) isTerminated() bool {
-	if !v.isPart || !v.job.GetTerminated() {
+	switch state := v.state(); {
+	case !v.isPart, !hasEnded(state):
 		return v.job.GetTerminated()
+	case state == stateSucceeded:
+		return false
+	case v.job.GetArray() && !v.job.GetHidden() && v.endedWithAttempt(): // alone, or with its array
+		return wasTerminated(v.currentAttempt())
 	}
-	return v.state() != stateSucceeded && v.task.GetStatusReason() != why.Exited
+	reason := v.task.GetStatusReason()
+	return v.job.GetTerminated() && reason != why.Exited && reason != why.Dependency
+}
+
+// wasTerminated reports whether an attempt was stopped on request, and not for its node, its device or another job.
+func wasTerminated(a *volleyv1.Attempt) bool {
+	status := a.GetStatusReason()
+	return strings.HasPrefix(a.GetReason(), why.Revoked) && !strings.HasPrefix(status, "Host EC2 ") && !strings.HasPrefix(status, "Preempted") &&
+		(!strings.HasPrefix(status, "Device ") || !strings.Contains(status, " of node "+a.GetNode()+" "))
 }
 
 // statusReason says why it has ended or waits. What runs, or is about to, has none: some clients show any
@@ -171,7 +178,10 @@ func (v jobView) statusReason() string {
 	case e == nil:
 		return ""
 	}
-	return blockedPrefixes[e.GetBlockCause()] + e.GetReason()
+	if blocked := awsid.BlockReason(e.GetBlockCause()); blocked != "" {
+		return blocked + " - " + e.GetReason()
+	}
+	return e.GetReason()
 }
 
 // isHeldOnWorker reports whether the job's assigned tasks wait for their image or for disk space.
@@ -224,6 +234,9 @@ func containerEnd(a *volleyv1.Attempt) (exitCode *int32, reason string) {
 		reason = why.OutOfMemory
 	case strings.HasPrefix(a.GetStatusReason(), "Host EC2 "):
 		exitCode = nil // clients tell a lost machine from a failure by that
+	}
+	if reason == why.Revoked {
+		reason = "" // the status reason says why, and clients show this one in its place
 	}
 	if len(reason) > maxContainerReason {
 		reason = strings.ToValidUTF8(reason[:maxContainerReason], "")

@@ -72,8 +72,9 @@ func TestEndsOfContainers(t *testing.T) {
 			"container.reason": `"OutOfMemoryError: Container killed due to memory usage"`, "attempts.0.container.exitCode": "137",
 			"startedAt": "1000", "stoppedAt": "1005", "container.containerInstanceArn": `"arn:aws:ecs:r:1:container-instance/volley/n1"`,
 		}},
-		"lost worker": {"", &volleyv1.Attempt{StatusReason: why.Host("n1"), ExitCode: new(int32(143))}, map[string]string{
-			"statusReason": `"Host EC2 (instance n1) terminated."`, "attempts.0.statusReason": `"Host EC2 (instance n1) terminated."`, "container.exitCode": "",
+		"lost worker": {"", &volleyv1.Attempt{StatusReason: why.Host("n1"), ExitCode: new(int32(143)), Reason: why.Revoked}, map[string]string{
+			"container.reason": "",
+			"statusReason":     `"Host EC2 (instance n1) terminated."`, "attempts.0.statusReason": `"Host EC2 (instance n1) terminated."`, "container.exitCode": "",
 		}},
 		"not started": {"not JSON", &volleyv1.Attempt{StatusReason: why.NotStarted, Reason: strings.Repeat("ü", 200)}, map[string]string{
 			"container.reason": `"` + strings.Repeat("ü", 127) + `"`, "startedAt": "", "stoppedAt": "1005", "container.command": `["confidential"]`,
@@ -87,6 +88,22 @@ func TestEndsOfContainers(t *testing.T) {
 		for path, want := range tt.want {
 			if got := memberAt(t, text, path); got != want {
 				t.Errorf("%s: %s is %s, want %s", name, path, got, want)
+			}
+		}
+	}
+}
+
+func TestWhichChildrenAreTerminated(t *testing.T) {
+	t.Parallel()
+	for status, reason := range map[string]string{
+		"mine": why.Revoked, why.Host("n1"): why.Revoked, "Preempted: idle": why.Revoked, "Device 0 of node n1 failed": why.Revoked,
+		why.TimedOut: "", why.NotStarted: "no such command", why.Exited: "",
+	} {
+		for _, wholeArray := range []bool{false, true} {
+			d := failedJob("", &volleyv1.Attempt{StatusReason: status, Reason: reason})
+			d.Job.Array, d.Job.Terminated, d.Child.StatusReason = true, wholeArray, status
+			if got := memberAt(t, jobDetailJSON(writerCall, d), "isTerminated"); (got == "true") != (status == "mine") {
+				t.Errorf("after %q, in an array that is terminated: %t, isTerminated is %q", status, wholeArray, got)
 			}
 		}
 	}

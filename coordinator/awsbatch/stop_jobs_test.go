@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/batch"
 	"github.com/aws/aws-sdk-go-v2/service/batch/types"
+
+	"github.com/volley-batch/volley/internal/waittest"
 )
 
 func TestStopManyJobs(t *testing.T) {
@@ -68,4 +71,29 @@ func TestStopManyJobs(t *testing.T) {
 	}
 	_, err = op.TerminateServiceJobs(ctx, &batch.TerminateServiceJobsInput{Jobs: ids, Reason: new("x")})
 	wantClientException(t, err, "does not support TerminateServiceJobs: it is for SageMaker")
+}
+
+func TestChildrenThatAreStoppedAlone(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	array := h.submit(arrayOf(3), script("exec sleep 600"))
+	created := h.describe(array).CreatedAt
+	waittest.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > created })
+	h.stop("CancelJob", array+":2")
+	if job := h.wantOutcome(array+":2", stopped); job.StoppedAt <= created {
+		t.Errorf("the child stopped at %d, before it was cancelled", job.StoppedAt)
+	}
+	h.startWorker("a")
+	h.awaitStatus(array+":0", "RUNNING")
+	h.stop("TerminateJob", array+":0")
+	if job := h.wantOutcome(array+":0", stopped+" 143"); !job.IsTerminated || job.IsCancelled {
+		t.Errorf("the terminated child is %+v", job)
+	}
+	for _, id := range []string{array, array + ":1", array + ":2"} {
+		if job := h.describe(id); job.IsTerminated {
+			t.Errorf("%s is %+v", id, job)
+		}
+	}
+	h.stop("TerminateJob", array)
+	h.wantOutcome(array, stopped)
 }
