@@ -635,7 +635,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	r.Seq, r.Lost, c.stragglers = exit.seq, exit.lost, exit.Stragglers || t.MultiNode != nil && s.p.sandbox != nil
 	s.closeOutput(c, r, false) // an escaped process holds only a pipe that nobody reads
 	r.setExit(&exit.Result)
-	s.p.detectGPUOutOfMemory(t, c.outputRef(), r)
+	s.p.explainFailure(t, c.outputRef(), r)
 	endDevices(s.p.cfg.Devices, t, c.index, r)
 	t.blameCutShells(r)
 }
