@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -46,13 +47,17 @@ func awsSettingsRows(s *volleyv1.AwsSettings) [][2]string {
 		rows = append(rows, [2]string{"env", e.GetName() + "=" + e.GetValue()})
 	}
 	for _, v := range s.GetTaskSecrets() {
-		rows = append(rows, [2]string{"secret", v.GetName()})
+		if name, onlyForValueFrom := awsid.SecretName(v.GetName()); onlyForValueFrom {
+			rows = append(rows, [2]string{"value-from", name})
+		} else {
+			rows = append(rows, [2]string{"secret", name})
+		}
 	}
 	return rows
 }
 
 // taskVariableChanges are the flags of volley aws set that change the variables of tasks.
-type taskVariableChanges struct{ env, secrets, unset []string }
+type taskVariableChanges struct{ env, secrets, valueFrom, unset []string }
 
 // parse returns the variables that are set, and the names of all that change.
 func (c *taskVariableChanges) parse(getenv func(string) string) (set *volleyv1.AwsSettings, names []string, err error) {
@@ -64,14 +69,18 @@ func (c *taskVariableChanges) parse(getenv func(string) string) (set *volleyv1.A
 		}
 		set.TaskEnv, names = append(set.TaskEnv, &volleyv1.EnvVar{Name: name, Value: value}), append(names, name)
 	}
-	for _, name := range c.secrets {
+	for i, name := range slices.Concat(c.secrets, c.valueFrom) {
+		flag, prefix := "--secret", ""
+		if i >= len(c.secrets) {
+			flag, prefix = "--value-from", awsid.ValueFromPrefix
+		}
 		if name, _, ok := strings.Cut(name, "="); ok {
-			return nil, nil, usagef("--secret %s=…: other users can see arguments, so give the value as a variable: %s=… volley aws set --secret %s", name, name, name)
+			return nil, nil, usagef("%[1]s %[2]s=…: other users can see arguments, so give the value as a variable: %[2]s=… volley aws set %[1]s %[2]s", flag, name)
 		}
 		if getenv(name) == "" {
-			return nil, nil, usagef("--secret %s: this command's environment has no value for it", name)
+			return nil, nil, usagef("%s %s: this command's environment has no value for it", flag, name)
 		}
-		set.TaskSecrets, names = append(set.TaskSecrets, &volleyv1.Secret{Name: name, Value: getenv(name)}), append(names, name)
+		set.TaskSecrets, names = append(set.TaskSecrets, &volleyv1.Secret{Name: prefix + name, Value: getenv(name)}), append(names, name)
 	}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
@@ -84,7 +93,8 @@ func (c *taskVariableChanges) parse(getenv func(string) string) (set *volleyv1.A
 // keepOtherVariables gives next the present variables whose names are not in changed.
 func (c *taskVariableChanges) keepOtherVariables(next, present *volleyv1.AwsSettings, changed []string) error {
 	missing := slices.Clone(c.unset)
-	isChanged := func(name string) bool {
+	isChanged := func(stored string) bool {
+		name, _ := awsid.SecretName(stored)
 		missing = slices.DeleteFunc(missing, func(m string) bool { return m == name })
 		return slices.Contains(changed, name)
 	}
@@ -106,8 +116,9 @@ func newAwsSetCommand(a *app) *cobra.Command {
 not given stay as they are; 0 or '' restores a default. The limits begin as those of AWS.
 
 --env and --secret give a variable to all jobs that are submitted through the endpoint
-from now on, unless they set it themselves. A secret is stored encrypted, but whoever
-may submit a job can have it printed.`,
+from now on, unless they set it themselves. A secret of --value-from reaches only the
+jobs that name it: PROD_DB is that of "valueFrom": "/prod/db". Secrets are stored
+encrypted, but whoever may submit a job can have them printed.`,
 		Example: "  volley aws set --max-array-size 1000000\n  volley aws set --env AWS_ENDPOINT_URL_S3=http://store:9000 --secret AWS_SECRET_ACCESS_KEY",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -153,6 +164,7 @@ may submit a job can have it printed.`,
 	f.Uint32Var(&next.MaxDependencies, "max-dependencies", 0, "most `jobs` that a job depends on")
 	f.StringArrayVar(&variables.env, "env", nil, "a variable for tasks, as `NAME=VALUE` (repeatable)")
 	f.StringArrayVar(&variables.secrets, "secret", nil, "`name` of a secret variable for tasks; the value comes from this command's environment (repeatable)")
+	f.StringArrayVar(&variables.valueFrom, "value-from", nil, "like --secret, but only for jobs that have this `name` in a valueFrom (repeatable)")
 	f.StringArrayVar(&variables.unset, "unset", nil, "`name` of a variable or secret to remove (repeatable)")
 	return c
 }

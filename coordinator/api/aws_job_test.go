@@ -62,7 +62,7 @@ func TestSubmitAwsJob(t *testing.T) {
 		`container {image {name: "host"}}`:                            "CannotStartContainerError: no command",
 		`container {image {name: "/etc"}}`:                            "CannotPullContainerError: on the coordinator: \"/etc\" is a file or directory",
 		`command: "a" container {image {name: "No Name"}}`:            "CannotPullContainerError",
-		`command: "a" aws {secret_sources {key: "A" value: "/db/x"}}`: "`volley aws set --secret DB_X`",
+		`command: "a" aws {secret_sources {key: "A" value: "/db/x"}}`: "`volley aws set --value-from DB_X`",
 	} {
 		if spec := submitted(text); !strings.Contains(spec.GetAws().GetStartError(), want) || spec.GetContainer() != nil {
 			t.Errorf("%s: got %v, want the start error %q", text, spec, want)
@@ -116,7 +116,7 @@ func TestAddTaskVariables(t *testing.T) {
 	t.Parallel()
 	keeper := secret.WithKey(bytes.Repeat([]byte{1}, 32))
 	view := &awsView{settings: &volleyv1.AwsSettings{TaskEnv: awsSpec(t, `env {name: "URL" value: "default"} env {name: "OWN" value: "default"} env {name: "PW" value: "default"}`).GetEnv()}}
-	for _, name := range []string{"PROD_DB", "KEY", "OF_GROUP"} {
+	for _, name := range []string{"/PROD_DB", "/NOT_NAMED", "FOR_ALL", "KEY", "OF_GROUP"} {
 		sealed, err := keeper.Seal(name, "hidden")
 		if err != nil {
 			t.Fatal(err)
@@ -125,7 +125,7 @@ func TestAddTaskVariables(t *testing.T) {
 	}
 	const own = `env {name: "OWN" value: "job"} env {name: "KEY" value: "job"} multi_node {groups {env {name: "OF_GROUP"}}}`
 	spec := awsSpec(t, own+`aws {secret_sources {key: "PW" value: "/prod/db"}}`)
-	want := awsSpec(t, own+`env {name: "URL" value: "default"} secrets {name: "PW" value: "hidden"} secrets {name: "PROD_DB" value: "hidden"}`)
+	want := awsSpec(t, own+`env {name: "URL" value: "default"} secrets {name: "PW" value: "hidden"} secrets {name: "FOR_ALL" value: "hidden"}`)
 	if err := addTaskVariables(spec, view, keeper); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestSecretValue(t *testing.T) {
 		"prod_db": "lower", "/prod/db": object, "arn:aws:ssm:eu-west-1:123456789012:parameter/prod/db": object,
 		arn + "prod/db": object, arn + "prod/db-AbCd12": object, arn + "prod/db-AbCd12:user::": "me", arn + "prod/db:port::": "5432",
 		arn + "prod/db:other::": `the secret PROD_DB is not a JSON object with the key "other"`,
-		arn + "test/db-AbCd12":  "Volley has no secret for its valueFrom: store one with `volley aws set --secret TEST_DB`",
+		arn + "test/db-AbCd12":  "Volley has no secret for its valueFrom: store one with `volley aws set --value-from TEST_DB`",
 	} {
 		got, err := secretValue(stored, valueFrom)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -182,7 +183,12 @@ func checkAwsSettings(s *volleyv1.AwsSettings) error {
 		}
 		seen[e.GetName()] = true
 	}
-	if err := checkSecrets(&volleyv1.JobSpec{Secrets: s.GetTaskSecrets()}); err != nil {
+	var secrets []*volleyv1.Secret
+	for _, v := range s.GetTaskSecrets() {
+		name, _ := awsid.SecretName(v.GetName())
+		secrets = append(secrets, &volleyv1.Secret{Name: name, Value: v.GetValue(), Sealed: v.GetSealed()})
+	}
+	if err := checkSecrets(&volleyv1.JobSpec{Secrets: secrets}); err != nil {
 		return invalid("settings.task_%s", status.Convert(err).Message())
 	}
 	return nil

@@ -51,6 +51,7 @@ func TestAwsSettingsKeepWhatIsNotChanged(t *testing.T) {
 		"task_env[0] VOLLEY_INDEX":  {TaskEnv: env("VOLLEY_INDEX")},
 		"is there twice":            {TaskEnv: env("C", "C")},
 		"bytes, at most":            {TaskEnv: env("C", "D")},
+		"C is in secrets already":   {TaskSecrets: []*volleyv1.Secret{{Name: "C", Value: "c"}, {Name: "/C", Value: "c"}}},
 		"had none before":           {TaskSecrets: []*volleyv1.Secret{{Name: "C"}}},
 		"sealed is set by the coor": {TaskSecrets: []*volleyv1.Secret{{Name: "C", Sealed: []byte{1}}}},
 	} {

@@ -34,7 +34,7 @@ func addTaskVariables(spec *volleyv1.JobSpec, view *awsView, keeper *secret.Keep
 	if len(sources)+len(view.settings.GetTaskEnv())+len(view.taskSecrets) == 0 {
 		return nil
 	}
-	var stored []*volleyv1.Secret
+	var stored, forAll []*volleyv1.Secret
 	for _, s := range view.taskSecrets {
 		if keeper == nil {
 			return errNoSecrets
@@ -43,7 +43,11 @@ func addTaskVariables(spec *volleyv1.JobSpec, view *awsView, keeper *secret.Keep
 		if err != nil {
 			return status.Errorf(codes.FailedPrecondition, "the coordinator can no longer decrypt the secret %s: set it again with `volley aws set`", s.GetName())
 		}
-		stored = append(stored, &volleyv1.Secret{Name: s.GetName(), Value: value})
+		name, onlyForValueFrom := awsid.SecretName(s.GetName())
+		opened := &volleyv1.Secret{Name: name, Value: value}
+		if stored = append(stored, opened); !onlyForValueFrom {
+			forAll = append(forAll, opened)
+		}
 	}
 	for _, source := range sources {
 		if value, err := secretValue(stored, source.GetValue()); err != nil {
@@ -75,7 +79,7 @@ func addTaskVariables(spec *volleyv1.JobSpec, view *awsView, keeper *secret.Keep
 			isSet[e.GetName()] = true
 		}
 	}
-	spec.Secrets = append(spec.Secrets, slices.DeleteFunc(stored, func(s *volleyv1.Secret) bool { return isSet[s.GetName()] })...)
+	spec.Secrets = append(spec.Secrets, slices.DeleteFunc(forAll, func(s *volleyv1.Secret) bool { return isSet[s.GetName()] })...)
 	return nil
 }
 
@@ -100,7 +104,7 @@ func secretValue(stored []*volleyv1.Secret, valueFrom string) (string, error) {
 			return secretMember(stored[i], jsonKey)
 		}
 	}
-	return "", fmt.Errorf("Volley has no secret for its valueFrom: store one with `volley aws set --secret %s`", clip(variableName(names[len(names)-1]))) //nolint:staticcheck // a name
+	return "", fmt.Errorf("Volley has no secret for its valueFrom: store one with `volley aws set --value-from %s`", clip(variableName(names[len(names)-1]))) //nolint:staticcheck // a name
 }
 
 func variableName(name string) string {
