@@ -20,5 +20,6 @@ use it like AWS.`,
 		newAwsShowCommand(a),
 		newAwsSetCommand(a),
 		newAwsApplyCommand(a),
+		newAwsStacksCommand(a),
 	)
 }

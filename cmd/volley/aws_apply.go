@@ -14,13 +14,16 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/awsstack"
 	"github.com/volley-batch/volley/internal/cloudformation"
+	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/render"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // awsApplyOptions are the flags of volley aws apply.
@@ -29,6 +32,7 @@ type awsApplyOptions struct {
 	parameters, imports, resources []string
 	region                         string
 	delete                         bool
+	deploy                         awsDeployFlags
 }
 
 func newAwsApplyCommand(a *app) *cobra.Command {
@@ -41,11 +45,14 @@ consumable resources of a template in YAML or JSON. Other resources are left out
 listed. Roles, subnets, security groups and launch templates need no value; for one
 that a job needs, the error names the flag.
 
-Apply it again, with all its flags, to update the stack or to go on after an error. A
-changed job definition gets a new revision. A resource that has left the template is
-deleted, unless it has DeletionPolicy: Retain. Deleting a queue terminates its jobs.`,
+Apply it again to update the stack, or to go on after an error. Values that you do not
+give stay those of the last apply, except secrets (NoEcho). A changed job definition gets
+a new revision. A resource that has left the template is deleted, unless it has
+DeletionPolicy: Retain. It needs the role operator.
+
+--template-file, --stack-name and --parameter-overrides work as in the AWS CLI.`,
 		Example: "  volley aws apply batch.yaml --parameter Image=python:3.13\n  volley aws apply batch.yaml --dry-run\n  volley aws apply batch.yaml --delete",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cobra.ArbitraryArgs,
 		RunE:    func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), a, args) },
 	}
 	f := c.Flags()
@@ -53,14 +60,25 @@ deleted, unless it has DeletionPolicy: Retain. Deleting a queue terminates its j
 	f.StringArrayVar(&o.imports, "import", nil, "`NAME=VALUE` for Fn::ImportValue or {{resolve:NAME}}, unless another stack exports it; repeatable")
 	f.StringArrayVar(&o.resources, "resource", nil, "`ID[.ATTRIBUTE]=VALUE` for Ref or Fn::GetAtt of a resource that is left out; repeatable")
 	f.StringVar(&o.stack.Name, "stack", "", "`name` of the stack (default: that of the file)")
-	f.StringVar(&o.region, "region", "", "`region` in ARNs and AWS::Region (default: $AWS_REGION, else us-east-1)")
+	f.StringVar(&o.region, "region", "", "`region` in ARNs and AWS::Region (default: that of the stack, else $AWS_REGION, else us-east-1)")
 	f.BoolVar(&o.stack.Adopt, "adopt", false, "take over resources that exist and belong to no stack")
 	f.BoolVar(&o.delete, "delete", false, "delete the stack's resources; with --stack it needs no TEMPLATE")
-	f.BoolVar(&o.stack.DryRun, "dry-run", false, "only show what would change")
+	f.BoolVar(&o.stack.DryRun, "dry-run", false, "only check the template, and show what would change")
+	f.BoolVar(&o.stack.TerminateJobs, "terminate-jobs", false, "delete a queue even if that ends unfinished jobs")
+	f.BoolVar(&o.stack.ResetValues, "reset-values", false, "forget the values of earlier applies")
+	o.deploy.register(f, &o.stack.Name)
 	return c
 }
 
 func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err error) {
+	args, overrides, err := o.deploy.splitArguments(args)
+	if err != nil {
+		return err
+	}
+	o.parameters = append(overrides, o.parameters...)
+	if len(args) > 1 {
+		return usagef("give one TEMPLATE, not also %.80q; each parameter needs its own --parameter", args[1])
+	}
 	if len(args) == 0 && (!o.delete || o.stack.Name == "") {
 		return usagef("give a TEMPLATE, or --delete with --stack NAME")
 	}
@@ -88,8 +106,14 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 		return err
 	}
 	defer s.closeWithError(&err)
+	if err := checkMayApply(ctx, s); err != nil {
+		return err
+	}
 	if err := o.connect(ctx, s, env.region); err != nil {
 		return err
+	}
+	o.stack.Waiting = func(stack string) {
+		fmt.Fprintf(a.err, "waiting for another apply, of the stack %s\n", render.Clean(stack))
 	}
 	var report *awsstack.Report
 	if o.delete {
@@ -103,7 +127,17 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	if err != nil {
 		err = stackError(ctx, report, err)
 	}
-	return cmp.Or(err, printStackReport(a, report, o.stack.DryRun))
+	return cmp.Or(err, printStackReport(a, report))
+}
+
+// checkMayApply refuses a dry run too, which is to fail wherever the apply would.
+func checkMayApply(ctx context.Context, s *session) error {
+	me, err := certifiedUser(ctx, s)
+	if err != nil || me == nil || pki.Role(me.GetRole()).Rank() >= pki.Operator.Rank() {
+		return err
+	}
+	return refusedf("only operators may apply or delete a stack, since it changes what all users share, and %s has the role %s: ask an operator to run this. "+
+		"A submitter can register job definitions with `aws batch register-job-definition`", render.Clean(me.GetName()), render.Clean(me.GetRole()))
 }
 
 func (o *awsApplyOptions) parseValues() (values awsstack.Values, err error) {
@@ -135,13 +169,16 @@ func (o *awsApplyOptions) connect(ctx context.Context, s *session, region string
 	if err != nil {
 		return err
 	}
-	conn := s.Aws().Conn()
-	service := awsbatch.NewService(conn)
 	call := &awsbatch.Call{JobPrefix: settings.GetJobIdPrefix(), Settings: settings.GetSettings()}
 	call.Region, call.Account = region, settings.GetSettings().GetAccount()
-	o.stack.Scope, o.stack.Records = call.Scope, volleyv1.NewAwsServiceClient(conn)
-	o.stack.Invoke = func(ctx context.Context, operation string, request []byte) ([]byte, error) {
-		return service.Invoke(ctx, call, operation, request)
+	o.stack.Scope, o.stack.RegionGiven = call.Scope, o.region != ""
+	o.stack.Conn, o.stack.CheckRequest = s.Aws().Conn(), api.CheckSettingRequest
+	o.stack.NewInvoker = func(conn grpc.ClientConnInterface, scope awsid.Scope) awsstack.Invoker {
+		service, scoped := awsbatch.NewService(conn), *call
+		scoped.Scope = scope
+		return func(ctx context.Context, operation string, request []byte) ([]byte, error) {
+			return service.Invoke(ctx, &scoped, operation, request)
+		}
 	}
 	o.stack.StartError = func(request []byte) string { return awsbatch.StartError(call, request) }
 	return nil
@@ -181,7 +218,7 @@ func stackError(ctx context.Context, report *awsstack.Report, err error) error {
 	if aws, ok := errors.AsType[*awsbatch.Error](err); ok && aws.Status >= http.StatusInternalServerError || client.Kind(err) == client.Unreachable {
 		e.Kind = client.Unreachable
 	}
-	if len(report.Changes) > 0 {
+	if len(report.Changes) > 0 && !report.Planned {
 		e.Msg += "\nwhat is listed above is done; the same command goes on from there"
 	}
 	return e
@@ -195,7 +232,35 @@ var leftOutNotes = map[string]string{
 	"AWS::SecretsManager::Secret": "store its value under its name, with `volley aws set --secret`",
 }
 
-func printStackReport(a *app, r *awsstack.Report, dryRun bool) error {
+// maxPropertiesShown keeps the line of an update readable.
+const maxPropertiesShown = 6
+
+// changeText is such as "would be updated: Priority 1 -> 2".
+func changeText(c awsstack.Change, planned bool) string {
+	text := string(c.Action)
+	if c.Action == awsstack.Unchanged {
+		return text
+	}
+	if planned {
+		text = "would be " + text
+	}
+	if c.Jobs > 0 {
+		text += ", which terminates " + render.Plural(c.Jobs, "job")
+	}
+	if len(c.Properties) > 0 {
+		text += ": " + strings.Join(c.Properties[:min(len(c.Properties), maxPropertiesShown)], ", ")
+	}
+	if more := len(c.Properties) - maxPropertiesShown; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	// In an update it would read like the change.
+	if len(c.Dropped) > 0 && c.Action != awsstack.Updated {
+		text += ", without " + strings.Join(c.Dropped, ", ")
+	}
+	return text
+}
+
+func printStackReport(a *app, r *awsstack.Report) error {
 	for _, warning := range r.Warnings {
 		fmt.Fprintln(a.err, "warning:", render.Clean(warning))
 	}
@@ -203,16 +268,12 @@ func printStackReport(a *app, r *awsstack.Report, dryRun bool) error {
 	if len(r.Changes) > 0 {
 		t := render.Table{Header: []string{"RESOURCE", "TYPE", "NAME", "RESULT"}, Style: a.outStyle()}
 		for _, c := range r.Changes {
-			result := string(c.Action)
-			if dryRun && c.Action != awsstack.Unchanged {
-				result = "would be " + result
-			}
-			if len(c.Dropped) > 0 && c.Action != awsstack.Unchanged {
-				result += ", without " + strings.Join(c.Dropped, ", ")
-			}
-			t.Add(c.ID, c.Noun, c.Name, result)
+			t.Add(c.ID, c.Noun, c.Name, changeText(c, r.Planned))
 		}
 		fmt.Fprintf(&b, "stack %s\n", r.Stack)
+		for _, note := range r.Values {
+			fmt.Fprintf(&b, "  %s\n", render.Clean(note.String()))
+		}
 		if err := t.Write(&b); err != nil {
 			return err
 		}

@@ -26,22 +26,29 @@ func checkAwsRecordKind(field string, kind volleyv1.ResourceKind) error {
 	return nil
 }
 
-// PutAwsRecord implements AwsService.
-func (s *awsRecordService) PutAwsRecord(ctx context.Context, req *volleyv1.PutAwsRecordRequest) (*volleyv1.PutAwsRecordResponse, error) {
-	in := req.GetRecord()
+func checkAwsRecord(in *volleyv1.AwsRecord) error {
 	if err := checkAwsRecordKind("record.kind", in.GetKind()); err != nil {
-		return nil, err
+		return err
 	}
 	switch {
 	case !nameRE.MatchString(in.GetName()):
-		return nil, invalid("record.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(in.GetName()))
+		return invalid("record.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(in.GetName()))
 	case len(in.GetJson()) > maxAwsRecordBytes:
-		return nil, invalid("record.json has %d bytes, at most %d are allowed", len(in.GetJson()), maxAwsRecordBytes)
+		return invalid("record.json has %d bytes, at most %d are allowed", len(in.GetJson()), maxAwsRecordBytes)
 	case !json.Valid([]byte(in.GetJson())):
-		return nil, invalid("record.json %q is not JSON", clip(in.GetJson()))
+		return invalid("record.json %q is not JSON", clip(in.GetJson()))
 	}
 	if err := tags.Check(in.GetTags()); err != nil {
-		return nil, invalid("record.%v", err)
+		return invalid("record.%v", err)
+	}
+	return nil
+}
+
+// PutAwsRecord implements AwsService.
+func (s *awsRecordService) PutAwsRecord(ctx context.Context, req *volleyv1.PutAwsRecordRequest) (*volleyv1.PutAwsRecordResponse, error) {
+	in := req.GetRecord()
+	if err := checkAwsRecord(in); err != nil {
+		return nil, err
 	}
 	r := &volleyv1.AwsRecord{Kind: in.GetKind(), Name: in.GetName(), Json: in.GetJson(), Tags: tags.Sorted(in.GetTags())}
 	return &volleyv1.PutAwsRecordResponse{}, toStatus(doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_AwsRecordPut{AwsRecordPut: r}}, engine.Views{Before: func(st *state.State) error {

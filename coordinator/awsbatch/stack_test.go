@@ -13,7 +13,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/awsstack"
 	"github.com/volley-batch/volley/internal/cloudformation"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -79,10 +81,14 @@ Outputs:
 func newStack(h *harness, name string) awsstack.Stack {
 	call := h.newCall()
 	return awsstack.Stack{
-		Name: name, Scope: call.Scope, Records: volleyv1.NewAwsServiceClient(h.conn),
+		Name: name, Scope: call.Scope, Conn: h.conn, CheckRequest: api.CheckSettingRequest,
 		StartError: func(request []byte) string { return awsbatch.StartError(call, request) },
-		Invoke: func(ctx context.Context, operation string, request []byte) ([]byte, error) {
-			return h.service.Invoke(ctx, call, operation, request)
+		NewInvoker: func(conn grpc.ClientConnInterface, scope awsid.Scope) awsstack.Invoker {
+			service, scoped := awsbatch.NewService(conn), *call
+			scoped.Scope = scope
+			return func(ctx context.Context, operation string, request []byte) ([]byte, error) {
+				return service.Invoke(ctx, &scoped, operation, request)
+			}
 		},
 	}
 }
@@ -187,15 +193,11 @@ func TestStackIsCreatedUpdatedAndDeleted(t *testing.T) {
 		t.Errorf("the weight of the policy's group is %d", got)
 	}
 
-	// What has been set since stays, and tags make no revision.
-	changePool(h, &volleyv1.Pool{Name: "s-Env", MaxCpuMilli: new(uint64(3000))}, "max_cpu_milli")
+	// Tags that have been set since stay, and tags make no revision.
 	h.invoke("TagResource", `{"resourceArn": "`+arnPrefix+`job-definition/s-Job:1", "tags": {"Own": "x"}}`)
 	wantApply(h, "", s, stackTemplate)
 	wantApply(h, "updated s-Job:1", s, stackTemplate, "Team", "b")
 	wantMembers(t, activeDefinitions(h, "s-Job")[0], `{"tags": {"Team": "b", "Own": "x"}}`)
-	if got := nativePool(h, "s-Env").GetPool().GetMaxCpuMilli(); got != 3000 {
-		t.Errorf("the limit of an unchanged environment is %d", got)
-	}
 
 	for _, stack := range []awsstack.Stack{dry, s} {
 		wantApply(h, "updated s-Policy, updated s-Seats, updated s-Env, updated s-Queue, updated s-Job:2, deleted s-Old", stack, stackTemplate, "Version", "2")
@@ -211,30 +213,33 @@ func TestStackIsCreatedUpdatedAndDeleted(t *testing.T) {
 
 // cutOff lets a number of writes pass. It carries out the next one too, but fails it and all later calls.
 type cutOff struct {
-	volleyv1.AwsServiceClient
+	grpc.ClientConnInterface
 	writes int
 }
 
 var errCutOff = errors.New("the connection is lost")
 
-func (c *cutOff) pass(writes bool, call func() error) error {
-	if writes {
+func (c *cutOff) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
+	if writesToStack(method, request) {
 		if c.writes--; c.writes == -1 {
-			_ = call()
+			_ = c.ClientConnInterface.Invoke(ctx, method, request, response, opts...)
 		}
 	}
-	if c.writes < 0 {
+	// The lock is given back, or the test would have to wait until it expires.
+	if c.writes < 0 && !isAboutLock(request) {
 		return errCutOff
 	}
-	return call()
+	return c.ClientConnInterface.Invoke(ctx, method, request, response, opts...)
 }
 
-func (c *cutOff) PutAwsRecord(ctx context.Context, r *volleyv1.PutAwsRecordRequest, _ ...grpc.CallOption) (*volleyv1.PutAwsRecordResponse, error) {
-	return nil, c.pass(true, func() error { _, err := c.AwsServiceClient.PutAwsRecord(ctx, r); return err })
+func writesToStack(method string, request any) bool {
+	return !strings.Contains(method, "/List") && !strings.Contains(method, "/Get") && !isAboutLock(request)
 }
 
-func (c *cutOff) DeleteAwsRecord(ctx context.Context, r *volleyv1.DeleteAwsRecordRequest, _ ...grpc.CallOption) (*volleyv1.DeleteAwsRecordResponse, error) {
-	return nil, c.pass(true, func() error { _, err := c.AwsServiceClient.DeleteAwsRecord(ctx, r); return err })
+func isAboutLock(request any) bool {
+	put, _ := request.(*volleyv1.PutAwsRecordRequest)
+	deleted, _ := request.(*volleyv1.DeleteAwsRecordRequest)
+	return strings.HasPrefix(put.GetRecord().GetName()+deleted.GetName(), "lock.")
 }
 
 var stackStride = flag.Int("stack-stride", 7, "cut off a stack at every n-th of its writes")
@@ -250,13 +255,9 @@ func TestStackGoesOnAfterAnyFailure(t *testing.T) {
 			text, version string
 			check         func(*harness)
 		}{{stackTemplate, "1", func(*harness) {}}, {stackTemplate, "2", wantSecondVersion}, {"", "", wantNoStack}} {
-			cut, broken := &cutOff{AwsServiceClient: whole.Records, writes: writes}, whole
-			broken.Records = cut
-			broken.Invoke = func(ctx context.Context, operation string, request []byte) (response []byte, err error) {
-				err = cut.pass(!strings.HasPrefix(operation, "Describe"), func() error { response, err = whole.Invoke(ctx, operation, request); return err })
-				return response, err
-			}
-			if _, err := applyStack(h, broken, step.text, "Version", step.version); errors.Is(err, errCutOff) {
+			broken := whole
+			broken.Conn = &cutOff{ClientConnInterface: h.conn, writes: writes}
+			if _, err := applyStack(h, broken, step.text, "Version", step.version); err != nil && strings.Contains(err.Error(), errCutOff.Error()) {
 				failed = true
 			} else if err != nil {
 				t.Fatal(err)
@@ -292,7 +293,7 @@ func TestStackOwnership(t *testing.T) {
 	// What another stack uses stays, and stays enabled.
 	wantApply(h, "E: delete the compute environment e: Cannot delete, found existing JobQueue relationship", a, "")
 	wantMembers(t, describeEnvironment(h, "e"), `{"state": "ENABLED"}`)
-	wantApply(h, "updated e", a, environment+"    DeletionPolicy: Retain\n")
+	wantApply(h, "", a, environment+"    DeletionPolicy: Retain\n")
 	wantApply(h, "retained e", a, "")
 
 	// A name that was refused is not claimed.

@@ -59,6 +59,11 @@ type revision struct {
 	Tags     object `json:"tags"`
 }
 
+// describeRevision returns nil if there is no such revision.
+func (a batchAPI) describeRevision(ctx context.Context, name string, revision int64) (object, error) {
+	return a.describeOne(ctx, "DescribeJobDefinitions", object{"jobDefinitions": []string{a.revisionARN(name, revision)}}, "jobDefinitions")
+}
+
 // revisions returns all revisions of a job definition, in no particular order.
 func (a batchAPI) revisions(ctx context.Context, name string) ([]revision, error) {
 	var all []revision

@@ -3,14 +3,13 @@
 // Package awsstack creates, updates and deletes the AWS::Batch resources of a CloudFormation template, by
 // calls of the AWS Batch API. Other resources are left out and listed.
 //
-// A stack owns resources by type and name. What it owns is stored with the coordinator, in an AwsRecord
-// that has no values of parameters, but those of the outputs that it exports to other stacks.
+// A stack owns resources by type and name. What it owns is stored with the coordinator, in an AwsRecord, with
+// the values and outputs of its last apply. That has no secrets, unless the template exports one.
 //
-// [Stack.Apply] first goes through the whole template without changing anything, so that a missing value, a name
-// that is taken or a change of an export that another stack imports stops it before its first change. There is
-// no rollback: each resource is recorded before it is touched, and after any failure the next apply goes on from
-// there. Nothing keeps two applies of one stack apart, so do not run them at the same time.
+// [Stack.Apply] takes a lock, and first rehearses all its calls on a connection that writes nothing, so that whatever
+// would be refused stops it before its first change. There is no rollback: each resource is recorded before it is
+// touched, and after any failure the next apply goes on from there.
 //
-// As in CloudFormation, a resource whose part of the template is unchanged is left alone, with
-// what has been set on it since. Unlike there, one that has been deleted is created again.
+// Unlike CloudFormation it repairs drift: a resource that has been deleted is created again, and a setting that has
+// an effect gets the template's value back. What no template can say, such as the nodes of a pool, stays.
 package awsstack

@@ -18,11 +18,12 @@ import (
 
 // reconciler changes the resources of one stack, and keeps its record in step.
 type reconciler struct {
-	api           batchAPI
-	records       volleyv1.AwsServiceClient
-	name          string
-	dryRun, adopt bool
-	record        *record
+	api     batchAPI
+	records volleyv1.AwsServiceClient
+	name    string
+	adopt   bool
+	jobs    *jobGuard
+	record  *record
 	// saved is the JSON that the coordinator has; empty: none.
 	saved      string
 	others     map[string]*record
@@ -112,9 +113,9 @@ func (r *reconciler) put(ctx context.Context, w *wanted) (arn string, err error)
 	}
 	change := Change{ID: w.ID, Noun: w.kind.noun(), Name: w.name, Dropped: w.dropped}
 	if w.kind.kind == awsid.JobDefinition {
-		change.Action, change.Name, err = r.putDefinition(ctx, w)
+		err = r.putDefinition(ctx, w, &change)
 	} else {
-		change.Action, err = r.putResource(ctx, w)
+		err = r.putResource(ctx, w, &change)
 	}
 	if err != nil {
 		return "", err
@@ -157,48 +158,45 @@ func (r *reconciler) actionFor(w *wanted, exists bool) (Action, error) {
 	return "", fmt.Errorf("the %s %s exists and does not belong to the stack %s: give it another name, or pass --adopt to take it over", w.kind.noun(), w.name, r.name)
 }
 
-func (r *reconciler) putResource(ctx context.Context, w *wanted) (Action, error) {
+// putResource fills in the action and the properties of change.
+func (r *reconciler) putResource(ctx context.Context, w *wanted, change *Change) error {
 	live, err := w.kind.describe(ctx, r.api, w.name)
 	if err != nil {
-		return "", err
+		return err
 	}
-	action, err := r.actionFor(w, live != nil)
-	if err != nil {
-		return "", err
+	if change.Action, err = r.actionFor(w, live != nil); err != nil {
+		return err
 	}
-	if action == Created {
-		return action, r.createResource(ctx, w)
+	if change.Action == Created {
+		return r.createResource(ctx, w)
 	}
 	if w.kind.checkUpdate != nil {
 		if err := w.kind.checkUpdate(live, w.request); err != nil {
-			return "", err
+			return err
 		}
 	}
 	o := r.own(w)
 	liveTags, _ := live["tags"].(object)
 	add, remove := w.tagChanges(liveTags, o.TagKeys)
-	same := o.Hash == w.hash
+	found := differences(live, w.request)
+	same := o.Hash == w.hash && !hasDrifted(found)
 	if same && len(add)+len(remove) == 0 {
-		return Unchanged, nil
-	}
-	if r.dryRun {
-		return action, nil
+		change.Action = Unchanged
+		return nil
 	}
 	if err := r.beginChange(ctx, o, w, same); err != nil {
-		return "", err
+		return err
 	}
-	if !same {
-		if err := w.kind.update(ctx, r.api, w.name, live, w.request); err != nil {
-			return "", err
-		}
+	if same {
+		found = nil
+	} else if err := w.kind.update(ctx, r.api, w.name, live, w.request); err != nil {
+		return err
 	}
-	return action, r.api.changeTags(ctx, r.api.ARN(w.kind.kind, w.name), add, remove)
+	change.Properties = describeDifferences(found, len(add)+len(remove) > 0)
+	return r.api.changeTags(ctx, r.api.ARN(w.kind.kind, w.name), add, remove)
 }
 
 func (r *reconciler) createResource(ctx context.Context, w *wanted) error {
-	if r.dryRun {
-		return nil
-	}
 	o := r.own(w)
 	if err := r.beginChange(ctx, o, w, false); err != nil {
 		return err
@@ -244,34 +242,48 @@ func (r *reconciler) activeRevisions(ctx context.Context, name string, o *ownedR
 	return active, newest, nil
 }
 
-// putDefinition returns the name with the revision. The new revision is registered before the old one is
-// deregistered, so that a submit by name always finds one.
-func (r *reconciler) putDefinition(ctx context.Context, w *wanted) (action Action, name string, err error) {
+// putDefinition is putResource for a job definition, and adds the revision to the name in change. The new revision is
+// registered before the old one is deregistered, so that a submit by name always finds one.
+func (r *reconciler) putDefinition(ctx context.Context, w *wanted, change *Change) error {
 	active, newest, err := r.activeRevisions(ctx, w.name, r.record.find(w.Type, w.name))
 	if err != nil {
-		return "", "", err
+		return err
 	}
-	if action, err = r.actionFor(w, len(active) > 0); err != nil {
-		return "", "", err
+	if change.Action, err = r.actionFor(w, len(active) > 0); err != nil {
+		return err
 	}
 	o := r.own(w)
 	if o.Hash == w.hash {
-		action, err = r.tagRevision(ctx, o, w, active)
-	} else {
+		if change.Action, err = r.tagRevision(ctx, o, w, active); change.Action == Updated {
+			change.Properties = describeDifferences(nil, true)
+		}
+	} else if change.Properties, err = r.compareRevision(ctx, o, w); err == nil {
 		err = r.register(ctx, o, w, newest)
 	}
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	for len(o.Revisions) > 1 {
-		if !r.dryRun && !w.keepRevisions {
+		if !w.keepRevisions {
 			if err := r.api.call(ctx, "DeregisterJobDefinition", object{"jobDefinition": r.api.revisionARN(w.name, o.Revisions[0])}); err != nil {
-				return "", "", err
+				return err
 			}
 		}
 		o.Revisions = o.Revisions[1:]
 	}
-	return action, fmt.Sprintf("%s:%d", w.name, o.Revisions[0]), nil
+	change.Name = fmt.Sprintf("%s:%d", w.name, o.Revisions[0])
+	return nil
+}
+
+// compareRevision says how w differs from the stack's last revision, if it has one.
+func (r *reconciler) compareRevision(ctx context.Context, o *ownedResource, w *wanted) ([]string, error) {
+	if len(o.Revisions) == 0 {
+		return nil, nil
+	}
+	live, err := r.api.describeRevision(ctx, w.name, o.Revisions[len(o.Revisions)-1])
+	liveTags, _ := live["tags"].(object)
+	add, remove := w.tagChanges(liveTags, o.TagKeys)
+	return describeDifferences(differences(live, w.request), len(add)+len(remove) > 0), err
 }
 
 func (r *reconciler) tagRevision(ctx context.Context, o *ownedResource, w *wanted, active []revision) (Action, error) {
@@ -280,9 +292,6 @@ func (r *reconciler) tagRevision(ctx context.Context, o *ownedResource, w *wante
 	if len(add)+len(remove) == 0 {
 		return Unchanged, nil
 	}
-	if r.dryRun {
-		return Updated, nil
-	}
 	if err := r.beginChange(ctx, o, w, true); err != nil {
 		return "", err
 	}
@@ -290,19 +299,17 @@ func (r *reconciler) tagRevision(ctx context.Context, o *ownedResource, w *wante
 }
 
 func (r *reconciler) register(ctx context.Context, o *ownedResource, w *wanted, newest int64) error {
-	registered := revision{Revision: newest + 1}
-	if !r.dryRun {
-		// The hash stays that of the old revision, which a refusal leaves as it is.
-		o.RegistersAfter = &newest
-		if err := r.save(ctx); err != nil {
-			return err
+	// The hash stays that of the old revision, which a refusal leaves as it is.
+	o.RegistersAfter = &newest
+	if err := r.save(ctx); err != nil {
+		return err
+	}
+	var registered revision
+	if err := r.api.read(ctx, "RegisterJobDefinition", w.request, &registered); err != nil {
+		if _, _, unsure := r.activeRevisions(ctx, w.name, o); unsure == nil && len(o.Revisions) == 0 {
+			r.record.forget(o)
 		}
-		if err := r.api.read(ctx, "RegisterJobDefinition", w.request, &registered); err != nil {
-			if _, _, unsure := r.activeRevisions(ctx, w.name, o); unsure == nil && len(o.Revisions) == 0 {
-				r.record.forget(o)
-			}
-			return err
-		}
+		return err
 	}
 	o.Revisions, o.RegistersAfter, o.Hash = append(o.Revisions, registered.Revision), nil, w.hash
 	return nil
@@ -330,6 +337,9 @@ func (r *reconciler) removeOthers(ctx context.Context, kept []*wanted) error {
 			}
 			continue
 		}
+		if kind.kind == awsid.JobQueue {
+			change.Jobs = r.jobs.ended[o.Name]
+		}
 		r.record.forget(o)
 		r.report.Changes = append(r.report.Changes, change)
 	}
@@ -337,9 +347,6 @@ func (r *reconciler) removeOthers(ctx context.Context, kept []*wanted) error {
 }
 
 func (r *reconciler) remove(ctx context.Context, kind *resourceType, o *ownedResource) error {
-	if r.dryRun {
-		return nil
-	}
 	if kind.kind == awsid.JobDefinition {
 		_, _, err := r.activeRevisions(ctx, o.Name, o)
 		for i := 0; err == nil && i < len(o.Revisions); i++ {

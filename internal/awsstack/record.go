@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -21,6 +22,10 @@ type record struct {
 	Exports   map[string]string `json:"exports,omitempty"`
 	// Imports names the exports of other stacks that its resources and outputs use.
 	Imports []string `json:"imports,omitempty"`
+	// These are those of the last apply, without secrets.
+	Region  string            `json:"region"`
+	Values  rememberedValues  `json:"values,omitzero"`
+	Outputs map[string]string `json:"outputs,omitempty"`
 }
 
 // ownedResource is a resource that a stack has created, or is about to create.
@@ -61,6 +66,9 @@ func loadRecords(ctx context.Context, api volleyv1.AwsServiceClient) (map[string
 	}
 	records := map[string]*record{}
 	for _, stored := range list.GetRecords() {
+		if strings.HasPrefix(stored.GetName(), lockPrefix) {
+			continue
+		}
 		r := &record{}
 		if err := json.Unmarshal([]byte(stored.GetJson()), r); err != nil {
 			return nil, fmt.Errorf("read the stack %s: %w", stored.GetName(), err)

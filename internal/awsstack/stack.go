@@ -12,6 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/cloudformation"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -25,14 +28,25 @@ type Stack struct {
 	Name string
 	// Source is the absolute path of the template.
 	Source string
-	// DryRun only reports what would be done. It does not find what only the API refuses.
+	// DryRun only reports what would be done, or refused.
 	DryRun bool
 	// Adopt lets the stack take over resources that exist and belong to no stack.
 	Adopt bool
+	// TerminateJobs lets it delete a queue that has unfinished jobs.
+	TerminateJobs bool
+	// ResetValues forgets the values and the region of earlier applies.
+	ResetValues bool
 
-	Scope   awsid.Scope
-	Invoke  Invoker
-	Records volleyv1.AwsServiceClient
+	// Scope has the region of a new stack; with RegionGiven also that of an old one.
+	Scope       awsid.Scope
+	RegionGiven bool
+	Conn        grpc.ClientConnInterface
+	// NewInvoker returns the operations of AWS Batch on a connection, which is Conn with a lock or without writes.
+	NewInvoker func(grpc.ClientConnInterface, awsid.Scope) Invoker
+	// CheckRequest returns what the coordinator would refuse a write with.
+	CheckRequest func(proto.Message) error
+	// Waiting may be nil. It is called if an apply of that stack, which may be another, must end first.
+	Waiting func(stack string)
 	// StartError takes a request of RegisterJobDefinition, and returns why none of its jobs would start, or "".
 	StartError func(request []byte) string
 }
@@ -63,6 +77,10 @@ type Change struct {
 	Name string
 	// Dropped names the properties that have no value and need none.
 	Dropped []string
+	// Properties says which have changed in an update, each such as "Priority 1 -> 2".
+	Properties []string
+	// Jobs is the number of unfinished jobs that end with a deleted queue.
+	Jobs uint64
 }
 
 // Output is an output of the template.
@@ -77,6 +95,9 @@ type Report struct {
 	Stack string
 	// Existed is whether there was such a stack before.
 	Existed bool
+	// Planned is set if nothing has been done: the changes are those that would be.
+	Planned bool
+	Values  []ValueNote
 	Changes []Change
 	LeftOut []*cloudformation.Resource
 	Outputs []Output
@@ -84,9 +105,27 @@ type Report struct {
 	Warnings []string
 }
 
-// Apply makes the stack's resources those of the template. The report is never nil.
-func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, values Values) (*Report, error) {
-	return s.run(ctx, func(r *reconciler) error { return applyTemplate(ctx, r, t, values) })
+// Apply makes the stack's resources those of the template. Values that are not given stay those of the last apply.
+// The report is never nil.
+func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, given Values) (*Report, error) {
+	return s.run(ctx, func(r *reconciler) error {
+		if err := checkSpelling(t, r.record); err != nil {
+			return err
+		}
+		last := r.record.Values
+		if s.ResetValues {
+			last = rememberedValues{}
+		}
+		all, next, err := completeValues(t, given, last)
+		if err != nil {
+			return err
+		}
+		if r.report.Existed {
+			r.report.Values = append(r.report.Values, noteValues(t, given, r.record.Values, next)...)
+		}
+		r.record.Values = next
+		return applyTemplate(ctx, r, t, all)
+	})
 }
 
 // Delete deletes the stack and its resources. The report is never nil.
@@ -99,25 +138,69 @@ func (s Stack) Delete(ctx context.Context) (*Report, error) {
 	})
 }
 
-// run calls work as a dry run, and then for real.
+// run calls work in a rehearsal, and then for real.
 func (s Stack) run(ctx context.Context, work func(*reconciler) error) (*Report, error) {
-	plan, err := s.open(ctx, true)
+	name := cmp.Or(s.Name, nameOfFile(s.Source))
+	if !stackNameRE.MatchString(name) {
+		return &Report{}, fmt.Errorf("%.140q %w: give --stack 1 to 128 letters, digits, '-' and '_'", name, ErrBadName)
+	}
+	conn := s.Conn
+	if !s.DryRun {
+		l, err := s.lock(ctx, name)
+		if err != nil {
+			return &Report{}, err
+		}
+		defer l.release(ctx)
+		conn = lockedConn{conn, l}
+	}
+	plan, err := s.open(ctx, name, newRehearsal(conn, s.CheckRequest))
 	if err == nil {
 		err = work(plan)
 	}
+	if err == nil {
+		err = plan.save(ctx)
+	}
 	if err != nil {
 		return &Report{}, err
 	}
-	if s.DryRun {
-		return plan.report, nil
+	if !s.TerminateJobs {
+		err = plan.jobs.refusal()
 	}
-	r, err := s.open(ctx, false)
+	if s.DryRun || err != nil {
+		plan.report.Planned = true
+		return plan.report, err
+	}
+	r, err := s.open(ctx, name, conn)
 	if err != nil {
 		return &Report{}, err
 	}
+	r.jobs.refuses = !s.TerminateJobs
 	err = work(r)
 	// What is done is recorded after an error too. If this fails as well, the next apply finds it out.
 	return r.report, cmp.Or(err, r.save(ctx))
+}
+
+// lock fails if another apply changes the stack while this one waits, since neither user would know whose values are in force.
+func (s Stack) lock(ctx context.Context, name string) (*lock, error) {
+	records := volleyv1.NewAwsServiceClient(s.Conn)
+	request := &volleyv1.ListAwsRecordsRequest{Kind: stackKind, Name: name}
+	before, err := records.ListAwsRecords(ctx, request)
+	if err != nil {
+		return nil, fmt.Errorf("read the stack %s: %w", name, err)
+	}
+	l, err := acquireLock(ctx, records, name, s.Waiting)
+	if err != nil {
+		return nil, err
+	}
+	after, err := records.ListAwsRecords(ctx, request)
+	if err == nil && !proto.Equal(before, after) {
+		err = fmt.Errorf("another apply has changed the stack %s meanwhile, so this one has done nothing: see `volley aws stacks %[1]s`, and run it again if it is still wanted", name)
+	}
+	if err != nil {
+		l.release(ctx)
+		return nil, err
+	}
+	return l, nil
 }
 
 // ErrBadName is in the error for a name that no stack can have.
@@ -125,17 +208,14 @@ var ErrBadName = errors.New("cannot be the name of a stack")
 
 var stackNameRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,127}$`)
 
-func (s Stack) open(ctx context.Context, dryRun bool) (*reconciler, error) {
-	name := cmp.Or(s.Name, nameOfFile(s.Source))
-	if !stackNameRE.MatchString(name) {
-		return nil, fmt.Errorf("%.140q %w: give --stack 1 to 128 letters, digits, '-' and '_'", name, ErrBadName)
-	}
-	records, err := loadRecords(ctx, s.Records)
+func (s Stack) open(ctx context.Context, name string, conn grpc.ClientConnInterface) (*reconciler, error) {
+	api := volleyv1.NewAwsServiceClient(conn)
+	records, err := loadRecords(ctx, api)
 	if err != nil {
 		return nil, err
 	}
 	r := &reconciler{
-		api: batchAPI{s.Scope, s.Invoke}, records: s.Records, name: name, dryRun: dryRun, adopt: s.Adopt, startError: s.StartError,
+		records: api, name: name, adopt: s.Adopt, startError: s.StartError,
 		record: cmp.Or(records[name], &record{}), others: records, report: &Report{Stack: name, Existed: records[name] != nil},
 	}
 	if records[name] != nil {
@@ -146,6 +226,16 @@ func (s Stack) open(ctx context.Context, dryRun bool) (*reconciler, error) {
 	}
 	delete(r.others, name)
 	r.record.Source = cmp.Or(s.Source, r.record.Source)
+	scope := s.Scope
+	if was := r.record.Region; was != "" && was != scope.Region {
+		if !s.RegionGiven && !s.ResetValues {
+			scope.Region = was
+		}
+		r.report.Values = []ValueNote{{Kind: "flag", Name: "--region", Was: &was, Is: &scope.Region}}
+	}
+	r.record.Region = scope.Region
+	r.jobs = &jobGuard{next: s.NewInvoker(conn, scope), queues: volleyv1.NewQueueServiceClient(conn), ended: map[string]uint64{}}
+	r.api = batchAPI{scope, r.jobs.invoke}
 	return r, nil
 }
 
@@ -203,7 +293,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	if len(missing) > 0 {
 		return missingError(t, missing)
 	}
-	if err := noteOutputs(r, t, e); err != nil {
+	if err := noteOutputs(r, t, e, values); err != nil {
 		return err
 	}
 	r.report.LeftOut = left
@@ -215,16 +305,21 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	return err
 }
 
-// noteOutputs puts the outputs into the report, and the exports into the record.
-func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Evaluator) error {
+// noteOutputs puts the outputs into the report and the record, and the exports into the record.
+func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Evaluator, values Values) error {
 	outputs, err := e.Outputs()
 	if err != nil {
 		return err
 	}
 	exports := map[string]string{}
+	r.record.Outputs = map[string]string{}
 	for _, o := range outputs {
 		known := o.Value.Kind == cloudformation.Scalar
-		r.report.Outputs = append(r.report.Outputs, Output{Name: o.Name, Value: o.Value.Text, Unknown: !known})
+		shown := hideSecrets(o.Value.Text, values, r.record.Values)
+		r.report.Outputs = append(r.report.Outputs, Output{Name: o.Name, Value: shown, Unknown: !known})
+		if known {
+			r.record.Outputs[o.Name] = shown
+		}
 		if !known || o.Export.Kind != cloudformation.Scalar {
 			continue
 		}

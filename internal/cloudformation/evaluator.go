@@ -73,16 +73,13 @@ func NewEvaluator(t *Template, in Inputs) (*Evaluator, error) {
 		e.in.Parameters[name] = value
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.Attributes)) {
-		if id, _, _ := strings.Cut(name, "."); t.resources[id] == nil && !e.hasMacros() {
+		if id, _, _ := strings.Cut(name, "."); t.resources[id] == nil && !e.template.HasMacros() {
 			return nil, t.Errorf(0, "the template has no resource %.80q", id)
 		}
 		e.SetAttribute(name, in.Attributes[name])
 	}
 	return e, nil
 }
-
-// hasMacros reports whether AWS may add resources to the template, as it does for serverless functions.
-func (e *Evaluator) hasMacros() bool { return e.template.root.Get("Transform") != nil }
 
 // SetAttribute adds to [Inputs.Attributes], when a resource has been created.
 func (e *Evaluator) SetAttribute(name, value string) { e.in.Attributes[name] = value }
@@ -158,7 +155,7 @@ func (e *Evaluator) References(r *Resource) ([]*Resource, error) {
 			}
 			if other := e.template.resources[name.Text]; other != nil {
 				found = append(found, other)
-			} else if name.Kind == Scalar && !e.hasMacros() {
+			} else if name.Kind == Scalar && !e.template.HasMacros() {
 				return nil, e.template.Errorf(name.Line, "DependsOn: the template has no resource %.80q", name.Text)
 			}
 		}
@@ -376,7 +373,7 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 	id, _, _ := strings.Cut(name, ".")
 	r := e.template.resources[id]
 	if r == nil {
-		if e.hasMacros() {
+		if e.template.HasMacros() {
 			return unknown(line, FromAttribute, name), nil
 		}
 		return nil, errorAt(line, "the template has no parameter or resource %.80q", id)

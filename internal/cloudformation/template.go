@@ -5,6 +5,7 @@ package cloudformation
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -79,6 +80,9 @@ func Parse(file string, data []byte) (*Template, error) {
 // Resource returns nil if the template has none with that logical id.
 func (t *Template) Resource(id string) *Resource { return t.resources[id] }
 
+// HasMacros reports whether AWS may add resources to the template, as it does for serverless functions.
+func (t *Template) HasMacros() bool { return t.root.Get("Transform") != nil }
+
 // Errorf returns an [*Error] at a line of the template.
 func (t *Template) Errorf(line int, format string, args ...any) error {
 	return &Error{File: t.File, Line: line, Message: fmt.Sprintf(format, args...)}
@@ -104,4 +108,75 @@ func byKey(members []Member) map[string]*Value {
 		values[m.Key] = m.Value
 	}
 	return values
+}
+
+// DeclaredParameter is an entry of Parameters.
+type DeclaredParameter struct {
+	Name string
+	Line int
+	// Default is nil if the parameter has no value unless one is given.
+	Default *string
+	// NoEcho is set if the value must be neither shown nor stored.
+	NoEcho bool
+}
+
+// DeclaredParameters returns the parameters in the order of the file.
+func (t *Template) DeclaredParameters() []DeclaredParameter {
+	var list []DeclaredParameter
+	for _, m := range t.section("Parameters") {
+		p := DeclaredParameter{Name: m.Key, Line: m.Line, NoEcho: strings.EqualFold(textOf(m.Value.Get("NoEcho")), "true")}
+		if preset := m.Value.Get("Default"); preset != nil && preset.Kind == Scalar && !isStored(m.Value) {
+			p.Default = &preset.Text
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// These are the keys that CloudFormation takes, with those of the transforms of AWS.
+var (
+	sectionKeys = []string{
+		"AWSTemplateFormatVersion", "Conditions", "Constants", "Description", "Globals", "Hooks", "Mappings", "Metadata", "Outputs",
+		"Parameters", "Resources", "Rules", "Transform",
+	}
+	entryKeys = map[string][]string{
+		"Parameters": {
+			"AllowedPattern", "AllowedValues", "ConstraintDescription", "Default", "Description", "MaxLength", "MaxValue", "MinLength",
+			"MinValue", "NoEcho", "Type",
+		},
+		"Resources": {
+			"Condition", "Connectors", "CreationPolicy", "DeletionPolicy", "DependsOn", "Description", "IgnoreGlobals", "Metadata",
+			"Properties", "Type", "UpdatePolicy", "UpdateReplacePolicy", "Version",
+		},
+		"Outputs": {"Condition", "Description", "Export", "Value"},
+	}
+)
+
+// CheckKeys refuses a section that CloudFormation does not know, and such a key of a parameter, resource or output. To pass over
+// a misspelt DeletionPolicy, or over a resource that is indented wrongly, would delete what is meant to stay.
+func (t *Template) CheckKeys() error {
+	if err := t.checkKeys("a template", t.root, sectionKeys); err != nil {
+		return err
+	}
+	for _, section := range t.root.Members {
+		known := entryKeys[section.Key]
+		for _, entry := range section.Value.Members {
+			if known == nil || strings.HasPrefix(entry.Key, "Fn::") {
+				continue
+			}
+			if err := t.checkKeys(section.Key+"."+entry.Key, entry.Value, known); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (t *Template) checkKeys(owner string, v *Value, known []string) error {
+	for _, m := range v.Members {
+		if !slices.Contains(known, m.Key) && !strings.HasPrefix(m.Key, "Fn::") {
+			return t.Errorf(m.Line, "%.200s cannot have %.80q: check its spelling and indentation; it can have: %s", owner, m.Key, strings.Join(known, ", "))
+		}
+	}
+	return nil
 }
