@@ -170,7 +170,9 @@ func TestUnknownMembersAreKept(t *testing.T) {
 	wantMembers(t, describeEnvironment(h, "e"), "{"+strings.NewReplacer("ENABLED", "DISABLED", `"old": 1`, `"old": null`, `"a": "b"`, `"c": "d"`, "BASIC", "DETAILED",
 		`"n"}`, `"n", "accessEntry": {"desiredState": "ENABLED"}}`).Replace(environment)+"}")
 
-	const queue = `"jobQueueName": "q", "priority": 1, "new": {"a": 1}, "computeEnvironmentOrder": [{"order": 1, "computeEnvironment": "` + arnPrefix + `compute-environment/e", "new": 1}]`
+	const queue = `"jobQueueName": "q", "priority": 1, "new": {"a": 1},
+		"jobStateTimeLimitActions": [{"reason": "ACTION_REQUIRED", "state": "RUNNABLE", "maxTimeSeconds": 600, "action": "CANCEL", "new": 1}],
+		"computeEnvironmentOrder": [{"order": 1, "computeEnvironment": "` + arnPrefix + `compute-environment/e", "new": 1}]`
 	h.invoke("CreateJobQueue", "{"+queue+"}")
 	h.invoke("UpdateJobQueue", `{"jobQueue": "q", "newer": true}`)
 	wantMembers(t, describeQueue(h, "q"), `{"newer": true, "jobQueue": null, `+queue+"}")

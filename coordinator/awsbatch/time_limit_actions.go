@@ -20,6 +20,17 @@ type timeLimitAction struct {
 	State          string `json:"state"`
 	MaxTimeSeconds int32  `json:"maxTimeSeconds"`
 	Action         string `json:"action"`
+	others         jsonObject
+}
+
+func (a *timeLimitAction) UnmarshalJSON(data []byte) error {
+	type plain timeLimitAction
+	return unmarshalWithOthers(data, (*plain)(a), &a.others)
+}
+
+func (a *timeLimitAction) MarshalJSON() ([]byte, error) {
+	type plain timeLimitAction
+	return marshalWithOthers((*plain)(a), a.others)
 }
 
 // blockedTimeouts translates actions into the setting of a queue. Of two for one reason, the earlier acts.
