@@ -31,22 +31,40 @@ type kernelFiles struct{}
 func (kernelFiles) read(path string) ([]byte, error) { return os.ReadFile(path) }
 
 func (kernelFiles) write(path, value string) error {
-	fd, err := syscall.Open(path, syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+	var fd int
+	err := ignoringEINTR(func() (err error) {
+		fd, err = syscall.Open(path, syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+		return err
+	})
 	if err != nil {
 		return &os.PathError{Op: "open", Path: path, Err: err}
 	}
 	defer syscall.Close(fd) //nolint:errcheck // the kernel acts on the write
-	if _, err := syscall.Write(fd, []byte(value)); err != nil {
+	err = ignoringEINTR(func() error {
+		_, err := syscall.Write(fd, []byte(value))
+		return err
+	})
+	if err != nil {
 		return &os.PathError{Op: "write", Path: path, Err: err}
 	}
 	return nil
+}
+
+// ignoringEINTR repeats a call that a signal has interrupted. Writes to cgroups are not restarted by SA_RESTART:
+// a memory limit of version 1 is refused whenever a signal is pending (Linux 6.1, mem_cgroup_resize_max).
+func ignoringEINTR(call func() error) error {
+	for {
+		if err := call(); !errors.Is(err, syscall.EINTR) {
+			return err
+		}
+	}
 }
 
 func (kernelFiles) mkdir(path string) error { return os.Mkdir(path, 0o755) }
 
 // rmdir: os.Remove would try to unlink first and report that error.
 func (kernelFiles) rmdir(path string) error {
-	if err := syscall.Rmdir(path); err != nil {
+	if err := ignoringEINTR(func() error { return syscall.Rmdir(path) }); err != nil {
 		return &os.PathError{Op: "rmdir", Path: path, Err: err}
 	}
 	return nil
