@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -57,7 +58,7 @@ func openImageLoader(cfg *Config) (*imageLoader, error) {
 // load blocks until the image of j is on this node.
 func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 	spec := j.Spec.GetContainer()
-	mounts, err := l.resolveMounts(spec.GetMounts(), j.Spec.GetAws() != nil)
+	mounts, err := l.resolveMounts(spec.GetMounts(), awsid.RunsAsOnAws(j.Spec))
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -378,6 +379,6 @@ func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
 		CPUMilli:    spec.GetResources().GetCpuMilli(),
 		MemoryBytes: spec.GetResources().GetMemoryBytes(),
 		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses.
-		SampleMemory: spec.GetAws() != nil && spec.GetResources().GetMemoryBytes() > 0,
+		SampleMemory: awsid.RunsAsOnAws(spec) && spec.GetResources().GetMemoryBytes() > 0,
 	}
 }
