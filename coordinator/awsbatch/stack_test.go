@@ -371,9 +371,12 @@ func TestImportedExportsStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApply(h, "deleted shared", infra, "")
+	wantApply(h, "deleted app-D", app, "")
 
+	// Nor has a deleted stack any imports.
 	wantApply(h, "created shared", infra, exporter)
-	wantApply(h, "updated app-D:3", app, importer)
+	wantApply(h, "created app-D:3", app, importer)
+	wantApply(h, refusal, infra, "")
 	wantApply(h, "deleted app-D", app, "")
 	wantApply(h, "deleted shared", infra, "")
 }
