@@ -113,7 +113,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/definition", "internal"},
-		testsAbove: []string{"worker", "coordinator"}, tests: []string{"client", "coordinator/api", "internal/awsstack"},
+		testsAbove: []string{"worker", "worker/output", "coordinator", "coordinator/api"}, tests: []string{"client", "internal/awsstack"},
 		reason: "a second face on the same commands, never a second engine",
 	},
 	{
