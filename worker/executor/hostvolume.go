@@ -70,5 +70,5 @@ func mkdirForEverybody(parent, name string) error {
 		now.Mode&0o777 != 0o700 || int(now.Uid) != os.Geteuid() {
 		return fmt.Errorf("%s was replaced while it was made", name)
 	}
-	return os.NewSyscallError("chmod", unix.Fchmod(made, uint32(st.Mode&0o3777)))
+	return os.NewSyscallError("chmod", unix.Fchmod(made, uint32(st.Mode&0o3777))) //nolint:unconvert // 16 bits on macOS
 }
