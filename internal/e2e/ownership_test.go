@@ -147,6 +147,9 @@ run: |
 		}
 	}
 	says("sam", "share set sam --weight 2", refused, "submitter/sam may not call PutShare")
+	c.write("stack.yaml", "Resources: {E: {Type: AWS::Batch::ComputeEnvironment, Properties: {Type: UNMANAGED}}}")
+	says("sam", "aws apply stack.yaml --dry-run", refused, "only operators may apply or delete a stack")
+	says("oli", "aws apply stack.yaml", 0, "created")
 
 	// A new token alone takes no group away, and says so.
 	login("root", "--role admin", "root")
