@@ -5,12 +5,13 @@ package bench
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -38,8 +39,8 @@ const (
 var awsChildren = flag.Int("aws-children", 10_000, "size of the array of BenchmarkAWSBatchArray, from 100 to 10000")
 
 // BenchmarkAWSBatchArray runs an array of `true` three times: with `volley run`, through the AWS Batch endpoint of a
-// fresh `volley dev`, and through it again while a client polls the children. The client is in this process, on the
-// same CPUs; it signs each call and reads the answer, but does not decode it. Any answer but 200 fails the benchmark.
+// fresh `volley dev`, and through it again while a client polls the children. That client takes its time from the
+// same CPUs, so it does little: it signs each request once, and reads answers without decoding them. Any answer but 200 fails the benchmark.
 func BenchmarkAWSBatchArray(b *testing.B) {
 	children := *awsChildren
 	if testing.Short() {
@@ -147,7 +148,8 @@ type awsEndpoint struct {
 	url    string
 	key    aws.Credentials
 	signer *v4.Signer
-	http   *http.Client
+	// idle has the connections that wait for a call.
+	idle chan net.Conn
 }
 
 func startEndpoint(b *testing.B, bin string) *awsEndpoint {
@@ -166,7 +168,7 @@ func startEndpoint(b *testing.B, bin string) *awsEndpoint {
 	}
 	e := &awsEndpoint{
 		b: b, dev: command("dev", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "-j", strconv.Itoa(runtime.NumCPU())),
-		signer: v4.NewSigner(), http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: describesPerSecond, DisableCompression: true}},
+		signer: v4.NewSigner(), idle: make(chan net.Conn, 10*describesPerSecond),
 	}
 	out, err := e.dev.StdoutPipe()
 	check(err)
@@ -185,39 +187,64 @@ func startEndpoint(b *testing.B, bin string) *awsEndpoint {
 }
 
 func (e *awsEndpoint) stop() {
-	e.http.CloseIdleConnections()
+	for len(e.idle) > 0 {
+		_ = (<-e.idle).Close()
+	}
 	_ = e.dev.Process.Signal(os.Interrupt)
 	_ = e.dev.Wait() // its status is that of the signal
 }
 
-// call makes one call without retries, and appends the response to answer.
-func (e *awsEndpoint) call(operation, body string, answer *bytes.Buffer) error {
+// signRequest returns a request as it goes over the wire. It is valid for five minutes.
+func (e *awsEndpoint) signRequest(operation, body string) []byte {
+	e.b.Helper()
 	request, err := http.NewRequestWithContext(e.b.Context(), http.MethodPost, e.url+"/v1/"+operation, strings.NewReader(body))
 	if err != nil {
-		return err
+		e.b.Fatal(err)
 	}
 	hash := sha256.Sum256([]byte(body))
-	if err := e.signer.SignHTTP(request.Context(), e.key, request, hex.EncodeToString(hash[:]), "batch", "us-east-1", time.Now()); err != nil {
+	var wire bytes.Buffer
+	if err := cmp.Or(e.signer.SignHTTP(request.Context(), e.key, request, hex.EncodeToString(hash[:]), "batch", "us-east-1", time.Now()), request.Write(&wire)); err != nil {
+		e.b.Fatal(err)
+	}
+	return wire.Bytes()
+}
+
+// call sends a request without retries, and appends the response to answer.
+func (e *awsEndpoint) call(request []byte, answer *bytes.Buffer) (err error) {
+	var conn net.Conn
+	select {
+	case conn = <-e.idle:
+	default:
+		if conn, err = new(net.Dialer).DialContext(e.b.Context(), "tcp", strings.TrimPrefix(e.url, "http://")); err != nil {
+			return err
+		}
+	}
+	defer func() {
+		if err != nil || len(e.idle) >= describesPerSecond {
+			_ = conn.Close()
+		} else {
+			e.idle <- conn
+		}
+	}()
+	if _, err := conn.Write(request); err != nil {
 		return err
 	}
-	response, err := e.http.Do(request)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(response.Body)
-		return fmt.Errorf("%s: %s: %s", operation, response.Status, text)
-	}
 	answer.Grow(int(response.ContentLength) + bytes.MinRead)
-	_, err = answer.ReadFrom(response.Body)
+	if _, err = answer.ReadFrom(response.Body); err == nil && response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", response.Status, answer)
+	}
 	return err
 }
 
 func (e *awsEndpoint) mustCall(operation, body string, response any) {
 	e.b.Helper()
 	var answer bytes.Buffer
-	err := e.call(operation, body, &answer)
+	err := e.call(e.signRequest(operation, body), &answer)
 	if err == nil {
 		err = json.Unmarshal(answer.Bytes(), response)
 	}
@@ -229,13 +256,14 @@ func (e *awsEndpoint) mustCall(operation, body string, response any) {
 // pollChildren describes all children in turn, at a fixed rate whether or not earlier calls have been answered.
 // stop returns how long the calls took.
 func (e *awsEndpoint) pollChildren(job string, children int) (stop func() []time.Duration) {
-	requests := make([]string, children/idsPerDescribe)
+	bodies, requests := make([]string, children/idsPerDescribe), make([][]byte, children/idsPerDescribe)
 	for n := range requests {
 		ids := make([]string, idsPerDescribe)
 		for i := range ids {
 			ids[i] = job + ":" + strconv.Itoa(n*idsPerDescribe+i)
 		}
-		requests[n] = `{"jobs":["` + strings.Join(ids, `","`) + `"]}`
+		bodies[n] = `{"jobs":["` + strings.Join(ids, `","`) + `"]}`
+		requests[n] = e.signRequest("describejobs", bodies[n])
 	}
 	var mu sync.Mutex
 	var took []time.Duration
@@ -249,7 +277,7 @@ func (e *awsEndpoint) pollChildren(job string, children int) (stop func() []time
 				defer answers.Put(answer)
 				answer.Reset()
 				begin := time.Now()
-				if err := e.call("describejobs", requests[n%len(requests)], answer); err != nil {
+				if err := e.call(requests[n%len(requests)], answer); err != nil {
 					e.b.Error(err)
 				}
 				d := time.Since(begin)
@@ -268,7 +296,7 @@ func (e *awsEndpoint) pollChildren(job string, children int) (stop func() []time
 		close(done)
 		calls.Wait()
 		var all struct{ Jobs []struct{ Status string } }
-		if e.mustCall("describejobs", requests[0], &all); len(all.Jobs) != idsPerDescribe {
+		if e.mustCall("describejobs", bodies[0], &all); len(all.Jobs) != idsPerDescribe {
 			e.b.Errorf("%d of %d children are described", len(all.Jobs), idsPerDescribe)
 		}
 		return took
