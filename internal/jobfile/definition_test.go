@@ -98,7 +98,7 @@ func TestOverridesOfDefinition(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(specOf(tt.want+` definition: "d:1"`), l.Spec, protocmp.Transform()); diff != "" {
+		if diff := cmp.Diff(specOf(tt.want+` origin {definition: "d:1"}`), l.Spec, protocmp.Transform()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.defined, diff)
 		}
 	}
