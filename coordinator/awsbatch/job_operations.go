@@ -4,7 +4,6 @@ package awsbatch
 
 import (
 	"context"
-	"encoding/json"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -37,20 +36,18 @@ func (o *jobOperations) operations() map[string]operation {
 
 // describeJobs is no jsonOperation, which would read its response once more.
 func (o *jobOperations) describeJobs(ctx context.Context, call *Call, body []byte) ([]byte, error) {
-	var request struct {
-		Jobs []string `json:"jobs"`
-	}
-	if err := json.Unmarshal(body, &request); err != nil {
+	asked, err := parseJobIDList(body)
+	if err != nil {
 		return nil, badJSON(err)
 	}
-	if request.Jobs == nil {
+	if asked == nil {
 		return nil, clientError("jobs is required: it lists the ids of the jobs")
 	}
-	if most := call.Settings.GetMaxIdsPerCall(); len(request.Jobs) > int(most) {
+	if most := call.Settings.GetMaxIdsPerCall(); len(asked) > int(most) {
 		return nil, clientError("Maximum number of jobs supported is %d", most)
 	}
-	ids := request.Jobs[:0]
-	for _, id := range request.Jobs {
+	ids := asked[:0]
+	for _, id := range asked {
 		if native, ok := nativeJobID(call, id); ok {
 			ids = append(ids, native)
 		}

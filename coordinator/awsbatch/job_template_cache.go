@@ -2,7 +2,10 @@
 
 package awsbatch
 
-import "sync"
+import (
+	"strings"
+	"sync"
+)
 
 // templateGenerationBytes bounds each half of a templateCache. It holds about 15,000 ordinary jobs.
 const templateGenerationBytes = 16 << 20
@@ -49,6 +52,7 @@ func (c *templateCache) putLocked(key templateKey, t *jobTemplate) {
 	if c.current == nil || c.bytes+size > templateGenerationBytes {
 		c.current, c.previous, c.bytes = map[templateKey]*jobTemplate{}, c.current, 0
 	}
+	key.id = strings.Clone(key.id) // it may be a part of a large request
 	c.current[key] = t
 	c.bytes += size
 }

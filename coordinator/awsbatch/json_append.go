@@ -10,13 +10,21 @@ import (
 // The functions here write JSON without reflection, for the responses that clients poll. A key is given with its
 // punctuation, as in `,"status":`.
 
-// appendEscaped appends a string without its quotes.
-func appendEscaped(b []byte, s string) []byte {
+// needsEscaping reports whether s has more than printable ASCII that stands for itself in JSON.
+func needsEscaping(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			quoted, _ := json.Marshal(s) //nolint:errchkjson // any string can be marshaled
-			return append(b, quoted[1:len(quoted)-1]...)
+			return true
 		}
+	}
+	return false
+}
+
+// appendEscaped appends a string without its quotes.
+func appendEscaped(b []byte, s string) []byte {
+	if needsEscaping(s) {
+		quoted, _ := json.Marshal(s) //nolint:errchkjson // any string can be marshaled
+		return append(b, quoted[1:len(quoted)-1]...)
 	}
 	return append(b, s...)
 }
