@@ -15,8 +15,6 @@ type Place struct {
 	// key is the same for places that mean the same.
 	key string
 	*placeScope
-	// image is nil for a job without one.
-	image *imageNeeds
 	// records: only workers that can run maps with Map.data.
 	records bool
 	// gpuNumbers: only workers that know GpuRequest.by_number.
@@ -31,6 +29,8 @@ type Place struct {
 type placeScope struct {
 	// nodes is nil for a job that names no pool, zone or label.
 	nodes *volleyv1.Placement
+	// image is nil for a job without one.
+	image *imageNeeds
 	// queue decides on the pools. It is not in Place.key, since classes have it beside that.
 	queue string
 	// chosenPool is set by Job.InPool only.
@@ -90,7 +90,7 @@ func (p *Place) Any() bool { return p.nodes == nil && p.chosenPool == "" }
 func (p *Place) ChosenPool() string { return p.chosenPool }
 
 // choosePool restricts a copy of a place to one of its pools.
-func (p *Place) choosePool(pool string) { p.placeScope = &placeScope{p.nodes, p.queue, pool} }
+func (p *Place) choosePool(pool string) { p.placeScope = &placeScope{p.nodes, p.image, p.queue, pool} }
 
 // pool is the one that was chosen, or that the job names; empty: neither.
 func (p *Place) pool() string { return cmp.Or(p.chosenPool, p.nodes.GetPool()) }
