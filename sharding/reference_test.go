@@ -32,7 +32,7 @@ func expandIndex(t interface{ Fatal(...any) }, template *Template, err error) st
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := template.Execute(func(name string) (string, bool) { return "7", name == "index" })
+	text, err := template.Execute(func(name string) (string, bool) { return "7", name == "index" || name == "x" })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func TestBind(t *testing.T) {
 		if err := Bind(got, map[string]string{"a": "{x} y"}); err != nil {
 			t.Fatal(err)
 		}
-		if diff := gocmp.Diff(specOf(t, want+` parameters {key: "a" value: "{x} y"}`), got, protocmp.Transform()); diff != "" {
+		if diff := gocmp.Diff(specOf(t, want+` origin {parameters {key: "a" value: "{x} y"}}`), got, protocmp.Transform()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", spec, diff)
 		}
 	}
