@@ -43,7 +43,7 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 	}
 	options := api.Options()
 	g := &directGetter{
-		client: options.HTTPClient, credentials: options.Credentials, header: http.Header{},
+		client: clientLike(options.HTTPClient, sent), credentials: options.Credentials, header: http.Header{},
 		bucketURL: url.URL{Scheme: sent.URL.Scheme, Host: sent.URL.Host, Path: strings.TrimSuffix(sent.URL.Path, key), RawPath: escaped},
 	}
 	for _, name := range [...]string{"User-Agent", "X-Amz-Checksum-Mode"} {
