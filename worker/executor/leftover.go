@@ -42,11 +42,7 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
 			if set.IsRemote() {
-				pathOf := fetched.EarlierPaths(task.Job)
-				reader.SetLocalPath(func(record uint64) string {
-					f, _ := set.File(record)
-					return pathOf(record, f.URL)
-				})
+				reader.SetLocalPath(fetched.EarlierPaths(task.Job, objectsOf(spec, set)))
 			}
 			source = reader
 		}
