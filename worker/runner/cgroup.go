@@ -40,7 +40,7 @@ const (
 	oomOwnLimit
 )
 
-// cgroup is one task's.
+// cgroup has one task at a time.
 type cgroup interface {
 	// start forks and executes inside the cgroup, on the slot's thread.
 	start(*Slot, *Spec) (pid int, err error)
@@ -49,6 +49,10 @@ type cgroup interface {
 	// killAll kills until nothing is left, for a bounded time; false: some
 	// process would not die.
 	killAll() bool
+	// isEmpty reports whether it is known to have no process, and no cgroup below it.
+	isEmpty() bool
+	// renew prepares an empty cgroup for another task, which gets a full quota of CPU time. False: it cannot be used.
+	renew() bool
 	// memory says whether a process was killed for memory, and the peak in bytes, 0
 	// when the kernel does not tell.
 	memory() (oom oomKill, peak int64)

@@ -16,6 +16,7 @@ import (
 // version 1: BASE/volley-ID/N in each that the task's limits need.
 type cgroups1 struct {
 	cgroupNames
+	scopes               scopeLocks
 	memory, cpu, devices hierarchy
 	unhidden             unhiddenWarning
 }
@@ -29,7 +30,7 @@ type hierarchy struct {
 func newCgroups1(files cgroupFiles, dirs map[string]string, id string, log *slog.Logger) (*cgroups1, error) {
 	g := &cgroups1{cgroupNames: cgroupNames{files: files}}
 	var err error
-	if g.memory, err = newHierarchy(files, dirs["memory"], id); err != nil {
+	if g.memory, err = g.newHierarchy(dirs["memory"], id); err != nil {
 		return nil, fmt.Errorf("cgroup1: memory: %w", err)
 	}
 	// Old kernels need this for limits to apply to nested cgroups. Elsewhere the file is absent or
@@ -38,7 +39,7 @@ func newCgroups1(files cgroupFiles, dirs map[string]string, id string, log *slog
 	if dirs["cpu"] == g.memory.base {
 		// Both controllers in one mount: one directory serves both.
 		g.cpu = g.memory
-	} else if g.cpu, err = newHierarchy(files, dirs["cpu"], id); err != nil {
+	} else if g.cpu, err = g.newHierarchy(dirs["cpu"], id); err != nil {
 		log.Warn("the cpu cgroup is not usable; cpu limits are not enforced", "reason", err)
 	}
 	switch g.unhidden.log = log; dirs["devices"] {
@@ -48,17 +49,17 @@ func newCgroups1(files cgroupFiles, dirs map[string]string, id string, log *slog
 		g.devices = g.cpu
 	default:
 		// Most machines have no devices to hide, so the error is logged only when a task needs it.
-		g.devices, g.unhidden.reason = newHierarchy(files, dirs["devices"], id)
+		g.devices, g.unhidden.reason = g.newHierarchy(dirs["devices"], id)
 	}
 	return g, nil
 }
 
-func newHierarchy(files cgroupFiles, base, id string) (hierarchy, error) {
+func (g *cgroups1) newHierarchy(base, id string) (hierarchy, error) {
 	if base == "" {
 		return hierarchy{}, errors.New("not mounted")
 	}
 	scope := filepath.Join(base, scopeName(id))
-	if err := freshDir(files, scope); err != nil {
+	if err := g.scopes.makeScope(g.files, scope); err != nil {
 		return hierarchy{}, err
 	}
 	return hierarchy{base: base, scope: scope}, nil
@@ -88,9 +89,10 @@ func (g *cgroups1) create(l Limits) (cgroup, error) {
 	}
 	if l.CPUMilli > 0 && g.cpu.scope != "" {
 		quota, period := cpuQuota(l.CPUMilli)
-		if err := c.makeDir(filepath.Join(g.cpu.scope, name), g.cpu.base, [][2]string{
+		c.cpuDir, c.quota = filepath.Join(g.cpu.scope, name), strconv.FormatInt(quota, 10)
+		if err := c.makeDir(c.cpuDir, g.cpu.base, [][2]string{
 			{"cpu.cfs_period_us", strconv.FormatInt(period, 10)},
-			{"cpu.cfs_quota_us", strconv.FormatInt(quota, 10)},
+			{"cpu.cfs_quota_us", c.quota},
 		}); err != nil {
 			c.remove()
 			return nil, err
@@ -115,6 +117,7 @@ func (g *cgroups1) create(l Limits) (cgroup, error) {
 }
 
 func (g *cgroups1) close() error {
+	defer g.scopes.unlock()
 	err := g.closeDir(g.memory.scope)
 	if g.cpu.scope != "" && g.cpu != g.memory {
 		err = errors.Join(err, g.closeDir(g.cpu.scope))
@@ -128,6 +131,8 @@ func (g *cgroups1) close() error {
 type cgroup1 struct {
 	owner  *cgroups1
 	memDir string // empty: no memory limit
+	// cpuDir is empty without a CPU limit; quota is that limit, in microseconds per period.
+	cpuDir, quota string
 	// dirs are the task's cgroups; bases are those to which the forking thread returns.
 	dirs, bases []string
 }
@@ -185,6 +190,19 @@ func (c *cgroup1) kill() {
 
 func (c *cgroup1) killAll() bool {
 	return len(c.dirs) == 0 || killTree(c.owner.files, c.dirs[0], time.Second)
+}
+
+func (c *cgroup1) isEmpty() bool {
+	if len(c.dirs) == 0 {
+		return true
+	}
+	procs, err := c.owner.files.read(filepath.Join(c.dirs[0], "cgroup.procs"))
+	return err == nil && len(procs) == 0 && !slices.ContainsFunc(c.dirs, c.owner.files.mayHaveChildren)
+}
+
+// renew writes the quota again, which refills it (Linux 6.1, tg_set_cfs_bandwidth).
+func (c *cgroup1) renew() bool {
+	return c.cpuDir == "" || c.owner.files.write(filepath.Join(c.cpuDir, "cpu.cfs_quota_us"), c.quota) == nil
 }
 
 // nearLimit is how many bytes below its limit the peak of a cgroup can be when a charge fails: a huge page.

@@ -23,9 +23,10 @@ import (
 //
 //	BASE                      this process's cgroup when it started
 //	BASE/volley-agent-ID      this process, moved here if it must make room
-//	BASE/volley-ID/N          one per task
+//	BASE/volley-ID/N          one per task that runs, or slot that keeps its own
 type cgroups2 struct {
 	cgroupNames
+	scopes             scopeLocks
 	base, agent, scope string
 	// controllers are enabled for the children of base and scope.
 	controllers []string
@@ -70,12 +71,13 @@ func newCgroups2(files cgroupFiles, base, id string, log *slog.Logger, companion
 		log.Warn("the cpu controller is not delegated to the worker; cpu limits are not enforced", "cgroup", base)
 	}
 	if err = g.enableForChildren(append(slices.Clone(companions), os.Getpid())); err == nil {
-		err = freshDir(files, g.scope)
+		err = g.scopes.makeScope(files, g.scope)
 	}
 	if err == nil {
 		err = enableControllers(files, g.scope, g.controllers)
 	}
 	if err != nil {
+		g.scopes.unlock()
 		g.moveBack()
 		return nil, fmt.Errorf("cgroup2: %w", err)
 	}
@@ -263,6 +265,7 @@ func (g *cgroups2) eachRunning(yield func(*cgroup2) bool) {
 func (g *cgroups2) close() error {
 	g.switching.Lock()
 	defer g.switching.Unlock()
+	defer g.scopes.unlock()
 	err := g.closeDir(g.scope)
 	if err == nil && len(g.moved) > 0 {
 		// Best effort: another worker may have its scope here too.
@@ -284,9 +287,10 @@ type cgroup2 struct {
 
 func (c *cgroup2) writeLimits() error {
 	files := c.owner.files
-	var values [][2]string
 	if c.limits.MemoryBytes > 0 {
-		values = append(values, [2]string{"memory.max", strconv.FormatInt(c.limits.MemoryBytes, 10)})
+		if err := files.write(filepath.Join(c.dir, "memory.max"), strconv.FormatInt(c.limits.MemoryBytes, 10)); err != nil {
+			return err
+		}
 		// Without this the task could exceed its limit by swapping. The file is absent without swap
 		// accounting.
 		_ = files.write(filepath.Join(c.dir, "memory.swap.max"), "0")
@@ -294,11 +298,29 @@ func (c *cgroup2) writeLimits() error {
 		// often hang. Absent before Linux 4.19.
 		_ = files.write(filepath.Join(c.dir, "memory.oom.group"), "1")
 	}
-	if c.limits.CPUMilli > 0 && c.owner.cpu {
-		quota, period := cpuQuota(c.limits.CPUMilli)
-		values = append(values, [2]string{"cpu.max", fmt.Sprintf("%d %d", quota, period)})
+	return c.writeCPULimit()
+}
+
+func (c *cgroup2) writeCPULimit() error {
+	if c.limits.CPUMilli == 0 || !c.owner.cpu {
+		return nil
 	}
-	return writeAll(files, c.dir, values)
+	quota, period := cpuQuota(c.limits.CPUMilli)
+	return c.owner.files.write(filepath.Join(c.dir, "cpu.max"), fmt.Sprintf("%d %d", quota, period))
+}
+
+// renew writes the quota again, which refills it. While the controllers are off it refuses, so that create turns
+// them on.
+func (c *cgroup2) renew() bool {
+	c.owner.switching.RLock()
+	defer c.owner.switching.RUnlock()
+	return !c.owner.released && c.writeCPULimit() == nil
+}
+
+func (c *cgroup2) isEmpty() bool {
+	text, err := c.owner.files.read(filepath.Join(c.dir, "cgroup.events"))
+	populated, ok := flatValue(text, "populated")
+	return err == nil && ok && populated == 0 && !c.owner.files.mayHaveChildren(c.dir)
 }
 
 func (c *cgroup2) start(s *Slot, spec *Spec) (int, error) {

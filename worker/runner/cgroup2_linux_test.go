@@ -131,6 +131,12 @@ func (k *fakeKernel) rmdir(path string) error {
 	return os.RemoveAll(path)
 }
 
+// mayHaveChildren does not count links, since not every file system has them for directories.
+func (k *fakeKernel) mayHaveChildren(path string) bool {
+	names, err := k.children(path)
+	return err != nil || len(names) > 0
+}
+
 func (k *fakeKernel) write(path, value string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

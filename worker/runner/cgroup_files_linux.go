@@ -24,20 +24,49 @@ type cgroupFiles interface {
 	rmdir(path string) error
 	// children are the names of the directories inside.
 	children(path string) ([]string, error)
+	// mayHaveChildren is false if there is no directory inside. It is cheaper than children.
+	mayHaveChildren(path string) bool
 }
 
 type kernelFiles struct{}
 
-func (kernelFiles) read(path string) ([]byte, error) { return os.ReadFile(path) }
+// read is os.ReadFile without the system calls that add a file to Go's poller and remove it.
+func (kernelFiles) read(path string) ([]byte, error) {
+	fd, err := openCgroupFile(path, syscall.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	defer syscall.Close(fd) //nolint:errcheck // only read
+	var text []byte
+	var buf [512]byte
+	for {
+		switch n, err := syscall.Read(fd, buf[:]); {
+		case errors.Is(err, syscall.EINTR):
+		case err != nil:
+			return nil, &os.PathError{Op: "read", Path: path, Err: err}
+		case n == 0:
+			return text, nil
+		default:
+			text = append(text, buf[:n]...)
+		}
+	}
+}
 
-func (kernelFiles) write(path, value string) error {
-	var fd int
-	err := ignoringEINTR(func() (err error) {
-		fd, err = syscall.Open(path, syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+func openCgroupFile(path string, flags int) (fd int, err error) {
+	err = ignoringEINTR(func() (err error) {
+		fd, err = syscall.Open(path, flags|syscall.O_CLOEXEC, 0)
 		return err
 	})
 	if err != nil {
-		return &os.PathError{Op: "open", Path: path, Err: err}
+		return -1, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	return fd, nil
+}
+
+func (kernelFiles) write(path, value string) error {
+	fd, err := openCgroupFile(path, syscall.O_WRONLY)
+	if err != nil {
+		return err
 	}
 	defer syscall.Close(fd) //nolint:errcheck // the kernel acts on the write
 	err = ignoringEINTR(func() error {
@@ -82,6 +111,12 @@ func (kernelFiles) children(path string) ([]string, error) {
 		}
 	}
 	return names, nil
+}
+
+// mayHaveChildren counts links: a cgroup has two, and one for each child (Linux 6.1, kernfs_refresh_inode).
+func (kernelFiles) mayHaveChildren(path string) bool {
+	var st syscall.Stat_t
+	return syscall.Stat(path, &st) != nil || st.Nlink != 2
 }
 
 // cgroupMounts is where this process is in each hierarchy.

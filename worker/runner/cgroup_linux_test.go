@@ -167,6 +167,7 @@ func TestLimitedTasksLeaveNothing(t *testing.T) {
 		if diff := cmp.Diff(string(before), string(after)); diff != "" {
 			t.Errorf("the thread's cgroups (-before +after):\n%s", diff)
 		}
+		slot.cgroup.removeSpare() // there is one if the last sleep had died in time
 		var scopes []string
 		switch g := r.groups.(type) {
 		case *cgroups1:

@@ -60,7 +60,8 @@
 // below its own cgroup; found once by New. Tasks without limits use none. A
 // task is born inside its cgroup: v2 by CLONE_INTO_CGROUP, v1 by moving the
 // forking thread there and back, which v1 permits per thread; writing the id
-// of the started process instead would let it allocate or fork outside first.
+// of the started process instead would let it allocate or fork outside first. A slot keeps the cgroup of a
+// tiny task for its next one (slotCgroup). New removes the empty cgroups of workers that were killed (scopeLocks).
 //
 // Where no cgroup is writable the first task with limits logs it once, memory limits become
 // RLIMIT_DATA of every process of the task, and CPU limits are not enforced.
@@ -81,5 +82,6 @@
 // that was waited for. Linux counts the memory of the worker at the moment of the fork as the child's
 // own peak, so a peak not above the worker's is taken from samples of the running task, the first after
 // 10 ms and then at growing intervals, so a peak in the last third of a task may be missed. For shorter
-// tasks the peak is reported as 0 (unknown), unless the task's cgroup has it.
+// tasks the peak is reported as 0 (unknown), unless the task's cgroup has it. That of a reused cgroup
+// may be an earlier task's, and is then 2 MiB at most.
 package runner

@@ -19,11 +19,12 @@ import (
 // Slot runs tasks one after the other. It belongs to the goroutine that made
 // it.
 type Slot struct {
-	r     *Runner
-	attr  syscall.ProcAttr
-	sys   syscall.SysProcAttr
-	files [3]uintptr
-	pipes pipes // of the task that runs
+	r      *Runner
+	attr   syscall.ProcAttr
+	sys    syscall.SysProcAttr
+	files  [3]uintptr
+	pipes  pipes // of the task that runs
+	cgroup slotCgroup
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
 	// starter is set while a process is being started in an image, and beside and plain are for its Program.
@@ -38,6 +39,7 @@ var openSlots atomic.Int32
 // Close unpins the goroutine. No task of the slot may be running.
 func (s *Slot) Close() {
 	openSlots.Add(-1)
+	s.cgroup.removeSpare()
 	s.r.sampler.remove(s)
 	runtime.UnlockOSThread()
 }
@@ -198,11 +200,11 @@ func (s *Slot) fork(spec *Spec, dataLimit int64) (int, error) {
 
 func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	if s.r.groups != nil {
-		g, err := s.r.groups.create(limits)
+		g, err := s.cgroup.acquire(s.r.groups, limits)
 		if err != nil {
 			return &StartError{Reason: "cgroup for the task's limits: " + err.Error(), Err: err}
 		}
-		t.group = g
+		t.group, t.groupOwner = g, &s.cgroup
 		t.startedAt = time.Now()
 		t.pid, err = g.start(s, spec)
 		if err != nil {

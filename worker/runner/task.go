@@ -15,15 +15,16 @@ import (
 
 // Task is a started task.
 type Task struct {
-	pid       int
-	slot      *Slot  // nil: the sampler does not look at it
-	group     cgroup // nil: none
-	pipes     *pipes // nil: none
-	orphans   *orphans
-	sharer    Sharer  // nil: it does not share its sandbox
-	starter   Starter // nil: it runs in no image
-	startedAt time.Time
-	grace     time.Duration
+	pid        int
+	slot       *Slot       // nil: the sampler does not look at it
+	group      cgroup      // nil: none
+	groupOwner *slotCgroup // takes group back
+	pipes      *pipes      // nil: none
+	orphans    *orphans
+	sharer     Sharer  // nil: it does not share its sandbox
+	starter    Starter // nil: it runs in no image
+	startedAt  time.Time
+	grace      time.Duration
 
 	// besides counts the programs that run beside the task.
 	besides sync.WaitGroup
@@ -205,7 +206,7 @@ func (t *Task) wait() Result {
 	if t.escalate != nil {
 		t.escalate.Stop()
 	}
-	outcome, reason, sampled := t.stopOutcome, t.stopReason, t.sampledPeak
+	outcome, reason, sampled, sentKill := t.stopOutcome, t.stopReason, t.sampledPeak, t.killed
 	t.mu.Unlock()
 	leftRunning := t.pipes != nil && outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && t.pipes.copyLateOutput()
 	var ws syscall.WaitStatus
@@ -225,14 +226,10 @@ func (t *Task) wait() Result {
 			res.Reason = "output lost: " + res.Reason
 		}
 	}
-	var oom oomKill
-	var groupPeak int64
+	var group cgroupEnd
 	if t.group != nil {
-		if !t.group.killAll() {
-			res.Stragglers = true
-		}
-		oom, groupPeak = t.group.memory()
-		t.group.remove()
+		group = t.groupOwner.release(t.group, sentKill)
+		res.Stragglers = res.Stragglers || group.stragglers
 	}
 	if err != nil {
 		// Someone else reaped our child (a foreign wait for any process).
@@ -243,7 +240,7 @@ func (t *Task) wait() Result {
 	}
 	res.CPUTime = time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 	if res.PeakMemoryBytes = max(peakMemory(&ru), sampled); res.PeakMemoryBytes == 0 {
-		res.PeakMemoryBytes = groupPeak
+		res.PeakMemoryBytes = group.peak
 	}
 	switch {
 	case killed:
@@ -258,11 +255,11 @@ func (t *Task) wait() Result {
 	switch {
 	case outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED:
 		res.Outcome, res.Reason = outcome, reason
-	case res.ExitCode != 0 && oom == oomOwnLimit:
+	case res.ExitCode != 0 && group.oom == oomOwnLimit:
 		res.Outcome, res.Reason = volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY, ReasonOutOfMemory
 		// The limit also counts memory that no process has mapped, such as files in /dev/shm.
-		res.PeakMemoryBytes = max(res.PeakMemoryBytes, groupPeak)
-	case res.ExitCode != 0 && oom == oomOutside:
+		res.PeakMemoryBytes = max(res.PeakMemoryBytes, group.peak)
+	case res.ExitCode != 0 && group.oom == oomOutside:
 		res.Outcome, res.Reason = volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY, ReasonNodeOutOfMemory
 	case res.ExitCode != 0:
 		res.Outcome = volleyv1.Outcome_OUTCOME_FAILED
