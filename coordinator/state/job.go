@@ -20,6 +20,8 @@ import (
 
 // Job is one job of the state. Readers outside this package must treat it as
 // immutable and must not keep it beyond the call that they got it in.
+//
+// It fills a size class of the allocator, 256 bytes. A field that waiting jobs do not need belongs in jobProgress.
 type Job struct {
 	epoch uint64
 
@@ -31,7 +33,7 @@ type Job struct {
 	Shape Shape
 	Place Place
 
-	Created, Started, Stopped int64
+	Created int64
 
 	// Invariant: ready, cancelled, depFailed and the remaining sets of the
 	// job's leases are disjoint.
@@ -44,11 +46,7 @@ type Job struct {
 	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
 	packing *Packing
 
-	depends []*journalv1.Depend
-	// satisfied has a bit for each of depends. It stays set when the dependency is run
-	// again.
-	satisfied  uint64
-	dependents []uint64 // jobs that depend on this one, ascending
+	*jobLinks
 
 	// multiNode is set for multi-node jobs, whose tasks are ranks.
 	multiNode *MultiNode
@@ -94,7 +92,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
 		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
 		ready: new(sharding.Set), jobProgress: newJobProgress(op.GetTally()),
-		packing: newPacking(spec), depends: op.GetDependsOn(), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
+		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 	}
 	if m := spec.GetMultiNode(); m != nil {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
@@ -911,7 +909,7 @@ func (j *Job) clone(epoch uint64) *Job {
 		multi := *j.multiNode
 		n.multiNode = &multi
 	}
-	n.dependents = slices.Clone(j.dependents)
+	n.jobLinks = j.jobLinks.clone()
 	return &n
 }
 
@@ -963,13 +961,13 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	j := &Job{
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
-		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
+		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
-		depends: m.GetDepends(), satisfied: m.GetSatisfied(), dependents: m.GetDependents(),
+		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()),
 		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(),
 	}
 	j.jobProgress = &jobProgress{
-		cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(),
+		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
 		jobStats: jobStats{
 			taskUS: m.GetTaskUs(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),

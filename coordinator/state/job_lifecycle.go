@@ -434,9 +434,7 @@ func (lc *jobLifecycle) registerDependencies(j *Job) {
 			continue
 		}
 		dep := lc.jobs.writable(d.GetJob())
-		if !contains(dep.dependents, j.ID) {
-			dep.dependents = append(dep.dependents, j.ID)
-		}
+		dep.jobLinks = dep.withDependent(j.ID)
 	}
 	lc.checkJobDependencies(j)
 }

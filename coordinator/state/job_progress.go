@@ -14,6 +14,9 @@ import (
 // has happened yet share one, which halves the memory of a waiting job; jobTable.writable gives a
 // job its own. A new field needs a line in isBlank.
 type jobProgress struct {
+	// Started and Stopped are in Unix milliseconds; 0: not yet.
+	Started, Stopped int64
+
 	cancelled *sharding.Set
 	depFailed *sharding.Set
 	// killing has tasks that were cancelled by index while leased. Those of them in
@@ -50,8 +53,9 @@ var (
 )
 
 func newJobProgress(countInterruptions bool) *jobProgress {
+	sets := new([4]sharding.Set) // one allocation
 	return &jobProgress{
-		cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
+		cancelled: &sets[0], depFailed: &sets[1], killing: &sets[2], stopping: &sets[3],
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
 		jobStats:    jobStats{countInterruptions: countInterruptions},
 	}
@@ -62,7 +66,7 @@ func (p *jobProgress) isBlank() bool {
 	return p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
-		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil
+		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0
 }
 
 // clone copies everything that an entry may write to.

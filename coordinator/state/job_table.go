@@ -17,7 +17,7 @@ type jobTable struct {
 	epoch  uint64
 	nextID uint64
 	byID   map[uint64]*Job
-	byName map[string][]uint64 // ascending
+	byName jobNames
 	byKey  map[string]uint64
 	index  *JobIndex
 	// changing has the jobs that the entry that is being applied has added or may write to.
@@ -25,7 +25,7 @@ type jobTable struct {
 }
 
 func newJobTable() jobTable {
-	return jobTable{nextID: 1, byID: map[uint64]*Job{}, byName: map[string][]uint64{}, byKey: map[string]uint64{}, index: newJobIndex()}
+	return jobTable{nextID: 1, byID: map[uint64]*Job{}, byName: newJobNames(), byKey: map[string]uint64{}, index: newJobIndex()}
 }
 
 // ids of all jobs, ascending.
@@ -92,7 +92,7 @@ func (t *jobTable) add(j *Job) {
 	t.index.add(j)
 	j.changing, t.changing = true, append(t.changing, j)
 	t.byID[j.ID] = j
-	t.byName[j.Name()] = append(t.byName[j.Name()], j.ID)
+	t.byName.add(j.Name(), j.ID)
 	if j.Key != "" {
 		t.byKey[j.Key] = j.ID
 	}
@@ -102,16 +102,7 @@ func (t *jobTable) remove(j *Job) {
 	t.index.remove(j)
 	delete(t.byID, j.ID)
 	delete(t.byKey, j.Key)
-	switch named := t.byName[j.Name()]; {
-	case len(named) == 1:
-		delete(t.byName, j.Name())
-	case named[len(named)/2] > j.ID: // move the shorter side: the name may have 10^5 newer jobs
-		i, _ := slices.BinarySearch(named, j.ID)
-		copy(named[1:], named[:i])
-		t.byName[j.Name()] = named[1:]
-	default:
-		t.byName[j.Name()] = removeSorted(named, j.ID)
-	}
+	t.byName.remove(j.Name(), j.ID)
 }
 
 // taskDependencyState says whether the task-level dependencies of task i are
@@ -191,6 +182,9 @@ func (t *jobTable) check() error {
 	}
 	if !blankProgress.isBlank() || !noTasks.Empty() || !firstTask.Equal(sharding.NewSet(sharding.Run{Count: 1})) {
 		return errors.New("a job was written to that jobTable.writable had not returned")
+	}
+	if noLinks.depends != nil || noLinks.satisfied != 0 || noLinks.dependents != nil {
+		return errors.New("the links that jobs without dependencies share were written to")
 	}
 	return t.index.check(t.byID)
 }

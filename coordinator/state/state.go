@@ -674,7 +674,7 @@ func (s *State) Jobs() int { return len(s.jobs.byID) }
 func (s *State) LiveJobs() int { return s.lifecycle.live }
 
 // JobsNamed lists the jobs of a name, oldest first.
-func (s *State) JobsNamed(name string) []uint64 { return s.jobs.byName[name] }
+func (s *State) JobsNamed(name string) []uint64 { return s.jobs.byName.jobs(name) }
 
 // JobByKey finds a job by its idempotency key.
 func (s *State) JobByKey(key string) (uint64, bool) {

@@ -13,7 +13,7 @@ import (
 
 const nToN = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N
 
-// maxDepends is the number of bits in Job.satisfied.
+// maxDepends is the number of bits in jobLinks.satisfied.
 const maxDepends = 64
 
 // maxSize is the largest number of tasks: indexes are below 2^63.

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"slices"
+
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// jobLinks has the dependencies between a job and others. Job embeds it. Most jobs have none, and share noLinks.
+type jobLinks struct {
+	depends []*journalv1.Depend
+	// satisfied has a bit for each of depends. It stays set when the dependency is run again.
+	satisfied  uint64
+	dependents []uint64 // jobs that depend on this one, ascending
+}
+
+// noLinks is never written to.
+var noLinks = new(jobLinks)
+
+func newJobLinks(depends []*journalv1.Depend, satisfied uint64, dependents []uint64) *jobLinks {
+	if len(depends) == 0 && satisfied == 0 && len(dependents) == 0 {
+		return noLinks
+	}
+	return &jobLinks{depends, satisfied, dependents}
+}
+
+// clone copies everything that an entry may write to.
+func (l *jobLinks) clone() *jobLinks {
+	return newJobLinks(l.depends, l.satisfied, slices.Clone(l.dependents))
+}
+
+// withDependent returns the links with one more dependent, which is newer than the others. l may be changed.
+func (l *jobLinks) withDependent(id uint64) *jobLinks {
+	if l == noLinks {
+		l = new(jobLinks)
+	}
+	if !contains(l.dependents, id) {
+		l.dependents = append(l.dependents, id)
+	}
+	return l
+}
