@@ -76,7 +76,7 @@ func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) 
 		case "tasks":
 			f.Uint64Var(&o.Tasks, name, 0, "tasks of the array job (default: 1,000,000; spawn and jobs: 20,000)")
 		case "waiting":
-			f.Uint64Var(&o.Waiting, name, 0, "submit this many separate jobs, run them, and repeat (default: all at once)")
+			f.Uint64Var(&o.Waiting, name, 0, "keep this many separate jobs waiting by submitting more (default: submit all first)")
 		case "supervisor":
 			f.BoolVar(&o.supervised, name, true, "run tasks under a supervisor, as volley worker does")
 		case "users":

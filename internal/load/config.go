@@ -46,8 +46,8 @@ type Config struct {
 	Kind Kind
 	// Tasks of the array job. Default: 1,000,000; spawn and jobs: 20,000.
 	Tasks uint64
-	// Waiting is how many separate jobs are submitted before they run; jobs repeats that until all
-	// Tasks have run. Default: all, up to MaxWaiting.
+	// Waiting is how many separate jobs wait all the time: more are submitted as they start, until Tasks have
+	// ended. Default: all are submitted before the first runs, unless they are more than MaxWaiting.
 	Waiting uint64
 	// Users of dispatch and scale submit Arrays in turn, which are jobs with an equal part of Tasks each.
 	// Defaults: 1, and one for each user.
@@ -109,7 +109,7 @@ func (c *Config) setDefaults(cpus int) {
 			c.Tasks = 20_000
 		}
 	}
-	if c.Waiting == 0 {
+	if c.Waiting == 0 && c.Kind == Jobs && c.Tasks > MaxWaiting {
 		c.Waiting = MaxWaiting
 	}
 	if c.Users == 0 {

@@ -3,27 +3,22 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// submitConcurrency is how many jobs are submitted at once.
-const submitConcurrency = 64
-
 // jobsBench is the benchmark Jobs. It runs the same processes as one array and as separate jobs.
 //
-// Work is submitted while the workers are drained, and the clock runs from their resumption. So it measures
-// how fast waiting work is done, and not how fast this client submits.
+// The work that waits at first is submitted while the workers are drained, and the clock runs from their
+// resumption until Config.Tasks have ended. With Config.Waiting each job that starts is replaced by a new one. So
+// that many wait all the time, and the time includes one submit for each job, whatever their number.
 type jobsBench struct {
 	run     *run
 	command []string
@@ -33,14 +28,14 @@ type jobsBench struct {
 func (b jobsBench) compare(ctx context.Context) error {
 	r := b.run
 	s := &r.report.Setup
-	s.Command, s.Tasks, s.Waiting, s.Workers, s.Slots = b.command, r.cfg.Tasks, min(r.cfg.Waiting, r.cfg.Tasks), r.cfg.Workers, r.cfg.Slots
+	s.Command, s.Tasks, s.Waiting, s.Workers, s.Slots = b.command, r.cfg.Tasks, r.cfg.Waiting, r.cfg.Workers, r.cfg.Slots
 	s.Supervised = len(r.cfg.Supervisor) > 0
-	array, err := b.measure(ctx, "one array", r.cfg.Tasks, b.submitArray)
+	array, err := b.measure(ctx, "one array", 0, b.submitArray)
 	if err != nil {
 		return err
 	}
 	r.report.Ways = append(r.report.Ways, array)
-	jobs, err := b.measure(ctx, "separate jobs", s.Waiting, b.submitJobs)
+	jobs, err := b.measure(ctx, "separate jobs", r.cfg.Waiting, b.submitJobs)
 	if err != nil {
 		return err
 	}
@@ -49,26 +44,22 @@ func (b jobsBench) compare(ctx context.Context) error {
 		Tasks: jobs.Tasks, Jobs: int(jobs.Tasks), Seconds: jobs.Seconds, TasksPerSecond: jobs.TasksPerSecond,
 		RateOfArray: jobs.TasksPerSecond / array.TasksPerSecond,
 	}
-	return b.checkKeptJobs(ctx)
+	return b.checkEndedJobs(ctx)
 }
 
-// submitFunc submits n tasks, numbered from first, and returns the id of its newest job.
-type submitFunc func(ctx context.Context, first, n uint64) (newest string, err error)
+// submitFunc submits n tasks, numbered from first.
+type submitFunc func(ctx context.Context, first, n uint64) error
 
-// measure runs all tasks, in rounds of at most perRound. It has workers of its own: the CPU time of a
-// supervisor and its tasks can be read only when that has ended.
-func (b jobsBench) measure(ctx context.Context, name string, perRound uint64, submit submitFunc) (way Way, err error) {
-	r := b.run
+// measure runs the tasks one way, with so many waiting; 0: all are submitted first. It has workers of its
+// own: the CPU time of a supervisor and its tasks can be read only when that has ended.
+func (b jobsBench) measure(ctx context.Context, name string, waiting uint64, submit submitFunc) (way Way, err error) {
 	way.Name = name
 	children := usage.Children()
-	stop, err := r.startWorkers(ctx, r.cfg.Slots, nil)
+	stop, err := b.run.startWorkers(ctx, b.run.cfg.Slots, nil)
 	if err != nil {
 		return way, err
 	}
-	for way.Tasks < r.cfg.Tasks && err == nil {
-		err = b.runRound(ctx, &way, min(perRound, r.cfg.Tasks-way.Tasks), submit)
-	}
-	if err = errors.Join(err, stop()); err != nil {
+	if err = errors.Join(b.submitAndRun(ctx, &way, waiting, submit), stop()); err != nil {
 		return way, err
 	}
 	way.CPUSeconds += (usage.Children().CPU() - children.CPU()).Seconds()
@@ -76,8 +67,8 @@ func (b jobsBench) measure(ctx context.Context, name string, perRound uint64, su
 	return way, nil
 }
 
-// runRound lets n tasks wait, runs them, and adds what that took to way.
-func (b jobsBench) runRound(ctx context.Context, way *Way, n uint64, submit submitFunc) error {
+// submitAndRun is measure once the workers are there.
+func (b jobsBench) submitAndRun(ctx context.Context, way *Way, waiting uint64, submit submitFunc) error {
 	r, c := b.run, b.run.target.client
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
@@ -88,12 +79,11 @@ func (b jobsBench) runRound(ctx context.Context, way *Way, n uint64, submit subm
 			return err
 		}
 	}
-	begin := time.Now()
-	newest, err := submit(ctx, way.Tasks, n)
-	if err != nil {
+	begin, submitted := time.Now(), cmp.Or(waiting, r.cfg.Tasks)
+	if err := submit(ctx, 0, submitted); err != nil {
 		return err
 	}
-	way.SubmitSeconds += time.Since(begin).Seconds()
+	way.SubmitSeconds = time.Since(begin).Seconds()
 	m, err := r.startMeter(ctx)
 	if err != nil {
 		return err
@@ -103,15 +93,25 @@ func (b jobsBench) runRound(ctx context.Context, way *Way, n uint64, submit subm
 			return err
 		}
 	}
-	if err := r.watchJob(ctx, newest); err != nil {
+	var polls, sumWaiting uint64
+	err = pollUntil(ctx, queuePollInterval(cmp.Or(waiting, r.cfg.Tasks)), func() (bool, error) {
+		q, err := benchQueue(ctx, c)
+		if err != nil {
+			return false, err
+		}
+		polls, sumWaiting = polls+1, sumWaiting+q.GetRunnable()
+		if way.Tasks = submitted - q.GetRunnable() - q.GetRunning(); way.Tasks >= r.cfg.Tasks || q.GetRunnable() >= waiting {
+			return way.Tasks >= r.cfg.Tasks, nil
+		}
+		first := submitted
+		submitted += waiting - q.GetRunnable()
+		return false, submit(ctx, first, submitted-first)
+	})
+	if err != nil {
 		return err
 	}
-	if err := pollUntil(ctx, time.Millisecond, func() (bool, error) { return b.areNodesIdle(ctx) }); err != nil {
-		return err
-	}
-	way.Tasks += n
-	way.Seconds += time.Since(m.begin).Seconds()
-	way.CPUSeconds += (usage.Self().CPU() - m.self.CPU()).Seconds()
+	way.Seconds, way.MeanWaiting = time.Since(m.begin).Seconds(), sumWaiting/polls
+	way.CPUSeconds = (usage.Self().CPU() - m.self.CPU()).Seconds()
 	info, err := c.ServerInfo(ctx)
 	if err != nil {
 		return err
@@ -120,19 +120,14 @@ func (b jobsBench) runRound(ctx context.Context, way *Way, n uint64, submit subm
 		was, is := m.info.GetProcess(), info.GetProcess()
 		way.CPUSeconds += float64(is.GetCpuUserUs()+is.GetCpuSystemUs()-was.GetCpuUserUs()-was.GetCpuSystemUs()) / 1e6
 	}
-	way.Batches += info.GetJournal().GetBatches() - m.info.GetJournal().GetBatches()
+	way.Batches = info.GetJournal().GetBatches() - m.info.GetJournal().GetBatches()
 	return nil
 }
 
-// areNodesIdle reports whether no worker holds a task.
-func (b jobsBench) areNodesIdle(ctx context.Context) (bool, error) {
-	nodes, err := b.run.target.client.Nodes(ctx)
-	for _, node := range nodes {
-		if node.GetLeased() > 0 {
-			return false, nil
-		}
-	}
-	return true, err
+// queuePollInterval is how often the queue is read when so many tasks wait: before a quarter of them have run
+// at 5,000 a second, and at least as often as a worker reports.
+func queuePollInterval(waiting uint64) time.Duration {
+	return min(max(time.Duration(waiting)*50*time.Microsecond, time.Millisecond), 50*time.Millisecond)
 }
 
 // spec returns a job whose command has one more argument.
@@ -142,45 +137,25 @@ func (b jobsBench) spec(name, argument string) *volleyv1.JobSpec {
 	return spec
 }
 
-func (b jobsBench) submitArray(ctx context.Context, _, n uint64) (string, error) {
+func (b jobsBench) submitArray(ctx context.Context, _, n uint64) error {
 	spec := b.spec("array", "{index}")
 	spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: n}}
-	resp, err := b.run.target.client.Submit(ctx, client.Submission{Spec: spec})
-	return resp.GetJobId(), err
+	_, err := b.run.target.client.Submit(ctx, client.Submission{Spec: spec})
+	return err
 }
 
-func (b jobsBench) submitJobs(ctx context.Context, first, n uint64) (string, error) {
-	var mu sync.Mutex
-	newest := uint64(0)
-	g, groupCtx := errgroup.WithContext(ctx)
-	g.SetLimit(submitConcurrency)
-	for i := first; i < first+n && groupCtx.Err() == nil; i++ {
-		g.Go(func() error {
-			number := strconv.FormatUint(i, 10)
-			resp, err := b.run.target.client.Submit(groupCtx, client.Submission{Spec: b.spec("job-"+number, number)})
-			if err != nil {
-				return err
-			}
-			id, err := strconv.ParseUint(resp.GetJobId(), 10, 64)
-			if err != nil {
-				return fmt.Errorf("id of a job: %w", err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			newest = max(newest, id)
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return "", err
-	}
-	return strconv.FormatUint(newest, 10), ctx.Err()
+func (b jobsBench) submitJobs(ctx context.Context, first, n uint64) error {
+	return submitConcurrently(ctx, n, func(ctx context.Context, i uint64) error {
+		number := strconv.FormatUint(first+i, 10)
+		_, err := b.run.target.client.Submit(ctx, client.Submission{Spec: b.spec("job-"+number, number)})
+		return err
+	})
 }
 
-// checkKeptJobs checks the jobs that the coordinator has not forgotten: all that have not ended, and the
-// newest that have.
-func (b jobsBench) checkKeptJobs(ctx context.Context) error {
-	for job, err := range b.run.target.client.List(ctx, &volleyv1.ListJobsRequest{}) {
+// checkEndedJobs checks the jobs that have ended, as far as the coordinator has kept them.
+func (b jobsBench) checkEndedJobs(ctx context.Context) error {
+	ended := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
+	for job, err := range b.run.target.client.List(ctx, &volleyv1.ListJobsRequest{States: ended}) {
 		if err != nil {
 			return err
 		}

@@ -80,9 +80,7 @@ type Result struct {
 	TasksPerSecond float64 `json:"tasksPerSecond,omitempty"`
 	Jobs           int     `json:"jobs"`
 	// With several arrays, SubmitSeconds is the part of Seconds until all were submitted, in which tasks run already.
-	// WatchSeconds is the part after the end of the last, in which the client reads the jobs one by one.
 	SubmitSeconds float64 `json:"submitSeconds,omitempty"`
-	WatchSeconds  float64 `json:"watchSeconds,omitempty"`
 	// RateOfArray is TasksPerSecond as a part of the rate of one array, in the benchmark Jobs.
 	RateOfArray float64 `json:"rateOfArray,omitempty"`
 }
@@ -91,7 +89,9 @@ type Result struct {
 type Way struct {
 	Name  string `json:"name"`
 	Tasks uint64 `json:"tasks"`
-	// SubmitSeconds is the time of submitting. It is not part of the other figures.
+	// MeanWaiting is how many tasks waited, on average.
+	MeanWaiting uint64 `json:"meanWaiting"`
+	// SubmitSeconds is the time of submitting what waits at first. It is not part of the other figures.
 	SubmitSeconds  float64 `json:"submitSeconds"`
 	Seconds        float64 `json:"seconds"`
 	TasksPerSecond float64 `json:"tasksPerSecond"`
@@ -229,14 +229,16 @@ func (r *Report) facts() (list [][2]string) {
 		add("tasks", "%s recorded in %.2f s, %s", render.Count(res.Tasks), res.Seconds, render.Plural(uint64(res.Jobs), "job"))
 		add("tasks/s", "%s", render.Count(uint64(res.TasksPerSecond)))
 	}
-	if res.RateOfArray > 0 {
-		add("of one array", "%.2f times its rate, with %s jobs waiting", res.RateOfArray, render.Count(s.Waiting))
+	if res.RateOfArray > 0 && s.Waiting > 0 {
+		add("of one array", "%.2f times its rate, while submits keep %s waiting", res.RateOfArray, render.Plural(s.Waiting, "job"))
+	} else if res.RateOfArray > 0 {
+		add("of one array", "%.2f times its rate, with all jobs submitted before", res.RateOfArray)
 	}
 	if s.Users > 1 {
 		add("users", "%s", render.Count(uint64(s.Users)))
 	}
 	if res.SubmitSeconds > 0 {
-		add("of that time", "%.2f s until all jobs were submitted, %.2f s to read them after the last had ended", res.SubmitSeconds, res.WatchSeconds)
+		add("of that time", "%.2f s until all jobs were submitted", res.SubmitSeconds)
 	}
 	add("coordinator", "%s", s.Coordinator)
 	if s.Workers > 0 {
@@ -288,11 +290,11 @@ func (r *Report) facts() (list [][2]string) {
 
 func (r *Report) ways(style render.Style) *render.Table {
 	t := &render.Table{
-		Header: []string{"RUN AS", "SUBMIT S", "RUN S", "TASKS/S", "CPU µS/TASK", "BATCHES"}, Style: style,
-		Right: []bool{false, true, true, true, true, true},
+		Header: []string{"RUN AS", "MEAN WAITING", "SUBMIT S", "RUN S", "TASKS/S", "CPU µS/TASK", "BATCHES"}, Style: style,
+		Right: []bool{false, true, true, true, true, true, true},
 	}
 	for _, w := range r.Ways {
-		t.Add(w.Name, number(w.SubmitSeconds), number(w.Seconds), render.Count(uint64(w.TasksPerSecond)), number(w.CPUMicrosPerTask), render.Count(w.Batches))
+		t.Add(w.Name, render.Count(w.MeanWaiting), number(w.SubmitSeconds), number(w.Seconds), render.Count(uint64(w.TasksPerSecond)), number(w.CPUMicrosPerTask), render.Count(w.Batches))
 	}
 	return t
 }

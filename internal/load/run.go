@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
 	"errors"
@@ -35,6 +36,8 @@ type run struct {
 	fail context.CancelCauseFunc
 	// last is the latest state of the current job.
 	last *volleyv1.Job
+	// checking is the time of reading jobs that were known to have ended. It is not measured.
+	checking time.Duration
 	// roles are what the processes are called in the report.
 	selfRole, childRole string
 	perTask             bool
@@ -193,9 +196,12 @@ func (r *run) abortOnForeignJob(job string) {
 // markLabel is the label of all jobs of a run.
 const markLabel = "volley-bench"
 
+// queueName is the queue of the jobs that are measured.
+const queueName = "bench"
+
 func (r *run) newSpec(name string) *volleyv1.JobSpec {
 	return &volleyv1.JobSpec{
-		Name: "bench-" + name, Queue: "bench", SubmitDir: r.target.dir,
+		Name: "bench-" + name, Queue: queueName, SubmitDir: r.target.dir,
 		Labels: []*volleyv1.Label{{Key: markLabel, Value: r.label}},
 	}
 }
@@ -511,7 +517,7 @@ func (r *run) runRounds(ctx context.Context, spec *volleyv1.JobSpec, during func
 		err := r.runRound(ctx, spec, during)
 		res := &r.report.Result
 		res.Jobs += r.cfg.Arrays
-		res.Seconds = time.Since(m.begin).Seconds()
+		res.Seconds = (time.Since(m.begin) - r.checking).Seconds()
 		res.TasksPerSecond = float64(res.Tasks) / res.Seconds
 		if err != nil || time.Since(m.begin) >= r.cfg.Duration {
 			return err
@@ -528,7 +534,7 @@ func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(
 	if err != nil {
 		return err
 	}
-	submitted, lastEnd := time.Since(begin), int64(0)
+	submitted := time.Since(begin)
 	if during != nil {
 		beside, cancel := context.WithCancel(ctx)
 		ended := make(chan struct{})
@@ -541,23 +547,37 @@ func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(
 			<-ended
 		}()
 	}
-	res := &r.report.Result
-	for n, id := range ids {
-		r.last = nil
-		err := r.watchJob(ctx, id)
-		res.Tasks += r.last.GetCounts().GetSucceeded() + r.last.GetCounts().GetFailed()
-		if err != nil {
-			res.Tasks += countEndedTasks(ctx, r.target.client, ids[n+1:])
-			return err
-		}
+	if len(ids) > 1 {
+		r.report.Result.SubmitSeconds += submitted.Seconds()
+		return r.awaitJobs(ctx, ids)
+	}
+	r.last = nil
+	err = r.watchJob(ctx, ids[0])
+	r.report.Result.Tasks += r.last.GetCounts().GetSucceeded() + r.last.GetCounts().GetFailed()
+	if err == nil {
 		r.report.checkJob(r.last)
-		lastEnd = max(lastEnd, r.last.GetStoppedAt())
 	}
-	if len(ids) > 1 { // then the coordinator is on this machine, and has its clock
-		res.SubmitSeconds += submitted.Seconds()
-		res.WatchSeconds += max(time.Since(time.UnixMilli(lastEnd)), 0).Seconds()
+	return err
+}
+
+// awaitJobs waits until the jobs have ended, and counts and checks their tasks. It follows their queue, which
+// in the run's own coordinator has no others: a call for each job would cost more than running it.
+func (r *run) awaitJobs(ctx context.Context, ids []string) error {
+	err := pollUntil(ctx, watchEvery, func() (bool, error) {
+		q, err := benchQueue(ctx, r.target.client)
+		return q.GetJobs() == 0, err
+	})
+	begin := time.Now()
+	jobs, describeErr := describeJobs(ctx, r.target.client, ids)
+	for _, job := range jobs {
+		r.last = job
+		r.report.Result.Tasks += job.GetCounts().GetSucceeded() + job.GetCounts().GetFailed()
+		if err == nil {
+			r.report.checkJob(job)
+		}
 	}
-	return nil
+	r.checking += time.Since(begin)
+	return cmp.Or(err, describeErr)
 }
 
 // watchJob watches a job to its end, and terminates it when ctx ends first.

@@ -4,8 +4,10 @@ package load
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
@@ -23,33 +25,64 @@ func submitForUsers(ctx context.Context, c *client.Client, spec *volleyv1.JobSpe
 		return []string{resp.GetJobId()}, err
 	}
 	ids, tasks := make([]string, jobs), spec.GetSpace().GetArray()
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(submitConcurrency)
-	for n := range ids {
+	return ids, submitConcurrently(ctx, uint64(jobs), func(ctx context.Context, n uint64) error {
 		part := proto.CloneOf(spec)
-		part.Space.Kind = &volleyv1.Space_Array{Array: (tasks + uint64(n)) / uint64(jobs)}
+		part.Space.Kind = &volleyv1.Space_Array{Array: (tasks + n) / uint64(jobs)}
+		resp, err := c.Submit(credential.AsUser(ctx, "bench-"+strconv.Itoa(int(n)%users)), client.Submission{Spec: part})
+		ids[n] = resp.GetJobId()
+		return err
+	})
+}
+
+// submitConcurrency is how many jobs are submitted at once.
+const submitConcurrency = 64
+
+// submitConcurrently calls submit with each number below jobs, and stops at the first error.
+func submitConcurrently(ctx context.Context, jobs uint64, submit func(ctx context.Context, n uint64) error) error {
+	var taken atomic.Uint64
+	g, ctx := errgroup.WithContext(ctx)
+	for range min(jobs, submitConcurrency) {
 		g.Go(func() error {
-			resp, err := c.Submit(credential.AsUser(ctx, "bench-"+strconv.Itoa(n%users)), client.Submission{Spec: part})
-			ids[n] = resp.GetJobId()
-			return err
+			for n := taken.Add(1); n <= jobs; n = taken.Add(1) {
+				if err := submit(ctx, n-1); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 	}
-	return ids, g.Wait()
+	return g.Wait()
+}
+
+// benchQueue returns the counts of the queue that has the measured jobs; nil: all have ended.
+func benchQueue(ctx context.Context, c *client.Client) (*volleyv1.QueueInfo, error) {
+	queues, err := c.Queues(ctx)
+	for _, q := range queues {
+		if q.GetQueue().GetName() == queueName {
+			return q, nil
+		}
+	}
+	return nil, err
 }
 
 // describeAtOnce is how many jobs a coordinator describes in one call.
 const describeAtOnce = 1000
 
-// countEndedTasks returns how many tasks of the jobs have ended, even if ctx has. It leaves out the jobs that the
-// coordinator does not describe in time.
-func countEndedTasks(ctx context.Context, c *client.Client, ids []string) (tasks uint64) {
+// describeJobs returns the jobs, even if ctx has ended. With an error it returns those that it has got.
+func describeJobs(ctx context.Context, c *client.Client, ids []string) (jobs []*volleyv1.Job, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	for part := range slices.Chunk(ids, describeAtOnce) {
-		jobs, _ := c.Describe(ctx, false, part...) // the run has its error already
-		for _, j := range jobs {
-			tasks += j.GetJob().GetCounts().GetSucceeded() + j.GetJob().GetCounts().GetFailed()
+		details, err := c.Describe(ctx, false, part...)
+		if err != nil {
+			return jobs, err
+		}
+		for _, d := range details {
+			jobs = append(jobs, d.GetJob())
 		}
 	}
-	return tasks
+	if len(jobs) < len(ids) {
+		return jobs, fmt.Errorf("the coordinator knows %d of the %d jobs", len(jobs), len(ids))
+	}
+	return jobs, nil
 }

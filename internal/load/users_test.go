@@ -63,7 +63,22 @@ func TestJobsHaveDifferentUsers(t *testing.T) {
 	}
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
-	if n := countEndedTasks(interrupted, target.client, ids); n != 3 {
-		t.Errorf("%d tasks have ended, want the 3 of the last job", n)
+	if jobs, err := describeJobs(interrupted, target.client, ids); err != nil || jobs[2].GetCounts().GetFailed() != 3 {
+		t.Errorf("jobs %v, error %v; want the 3 tasks of the last ended", jobs, err)
+	}
+	if _, err := describeJobs(interrupted, target.client, append(ids, "99")); err == nil {
+		t.Error("no error for a job that the coordinator does not know")
+	}
+}
+
+// TestWaitingJobs: jobs that start are replaced until enough have ended, and no more wait than were asked for.
+func TestWaitingJobs(t *testing.T) {
+	t.Parallel()
+	r, err := Run(limit(t), Config{Kind: Jobs, Tasks: 30, Waiting: 4, Slots: 1, Dir: t.TempDir()})
+	if err != nil || !r.OK() {
+		t.Fatalf("report %+v, error %v", r, err)
+	}
+	if array, jobs := r.Ways[0], r.Ways[1]; array.Tasks != 30 || jobs.Tasks < 30 || jobs.Tasks > 30+4 || jobs.MeanWaiting > 4 {
+		t.Errorf("array %+v, jobs %+v", array, jobs)
 	}
 }
