@@ -13,56 +13,80 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// briefDescriber serves DescribeJobs with `brief`. Clients of AWS Batch poll with it all the time, so its one
-// view only copies: 100 tasks take some tens of microseconds.
+// briefDescriber serves DescribeJobs with `brief`. Clients of AWS Batch poll with it all the time, so it reads
+// through Engine.ViewJobs, and allocates the messages of all tasks together.
 type briefDescriber struct {
 	engine       Engine
 	images       *dispatch.Images
 	explanations *explanationCache
 }
 
+// briefID is a valid id of a request.
+type briefID struct {
+	index uint64
+	// position is that in the request, and job that among the request's jobs.
+	position, job uint32
+	task, rank    bool
+}
+
+// parseBriefIDs returns the valid ids, and the numbers of their jobs without repetition.
+func parseBriefIDs(texts []string) (ids []briefID, jobs []uint64) {
+	ids, places := make([]briefID, 0, len(texts)), map[uint64]uint32{}
+	var job uint32
+	for n, text := range texts {
+		number, index, task, ok := state.ParseID(text)
+		if !ok {
+			continue
+		}
+		if len(jobs) == 0 || jobs[job] != number { // the tasks of a job mostly come together
+			if job, ok = places[number]; !ok {
+				job, jobs = uint32(len(jobs)), append(jobs, number)
+				places[number] = job
+			}
+		}
+		ids = append(ids, briefID{index, uint32(n), job, task, strings.IndexByte(text, '#') >= 0})
+	}
+	return ids, jobs
+}
+
 // describedJob is what a brief description remembers of a job while it goes through the ids.
 type describedJob struct {
-	key   explanationKey
-	waits bool
+	key         explanationKey
+	seen, waits bool
 }
 
 func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
-	ids, who := req.GetJobIds(), rightsOf(ctx)
+	ids, numbers := parseBriefIDs(req.GetJobIds())
 	out := &volleyv1.DescribeJobsResponse{Jobs: make([]*volleyv1.JobDetail, 0, len(ids)), Positions: make([]uint32, 0, len(ids))}
-	details := make([]volleyv1.JobDetail, len(ids))
-	jobs := map[uint64]describedJob{}
+	details, described, who := make([]volleyv1.JobDetail, len(ids)), make([]describedJob, len(numbers)), rightsOf(ctx)
 	var hidden []int // in out.Jobs
 	var waiting []explanationKey
-	if err := bd.engine.View(ctx, func(st *state.State) {
+	if err := bd.engine.ViewJobs(ctx, numbers, func(jobs []*state.BriefJob) {
+		var arena state.TaskArena
 		for n, id := range ids {
-			number, index, task, ok := state.ParseID(id)
-			j := st.Job(number)
-			if !ok || j == nil || task && (index >= j.Size || strings.Contains(id, "#") && j.MultiNode() == nil) {
+			j, job, d := jobs[id.job], &described[id.job], &details[n]
+			if j == nil || id.task && (id.index >= j.Size || id.rank && j.MultiNode() == nil) {
 				continue
 			}
-			d := &details[n]
-			job, seen := jobs[number]
-			if !seen {
-				d.Job, d.DependsOn = who.accessTo(st, j).presentJob(liveJob(st, j, bd.images)), dependenciesOf(j)
+			if !job.seen {
+				p := j.Proto()
+				p.ImageWait = bd.images.WaitOfBrief(j)
+				d.Job, d.DependsOn = who.accessUnder(j.Open, j.Job).presentJob(p), dependenciesOf(j.Job)
 				if req.GetWithSpec() {
 					d.Spec = j.Spec
 				}
-				job.key = explanationKey{number, d.Job.GetState(), d.Job.GetHidden()}
-				jobs[number] = job
+				job.seen, job.key = true, explanationKey{j.ID, d.Job.GetState(), d.Job.GetHidden()}
 			}
-			if task || !j.Array && j.MultiNode() == nil {
-				d.Child = st.Task(j, index)
-				d.Child.Output = ""
+			if id.task || !j.Array && j.MultiNode() == nil {
+				d.Child = j.Task(id.index, &arena, len(ids)-n)
 			}
 			if req.GetWithExplanations() && !job.waits && isWaiting(d, job.key.state) {
-				job.waits = true
-				jobs[number], waiting = job, append(waiting, job.key)
+				job.waits, waiting = true, append(waiting, job.key)
 			}
 			if job.key.hidden {
 				hidden = append(hidden, len(out.Jobs))
 			}
-			out.Jobs, out.Positions = append(out.Jobs, d), append(out.Positions, uint32(n))
+			out.Jobs, out.Positions = append(out.Jobs, d), append(out.Positions, id.position)
 		}
 	}); err != nil {
 		return nil, toStatus(err)

@@ -64,10 +64,10 @@ func TestExplanationsExpire(t *testing.T) {
 			calls, found int
 		}{
 			{0, runnable, 1, 1},
-			{explanationLifetime - 1, runnable, 1, 1},
+			{explanationLifetime / 2, runnable, 1, 1},
 			{0, explanationKey{job: 1, state: runnable.state, hidden: true}, 2, 1},
 			{0, explanationKey{job: 1, state: volleyv1.JobState_JOB_STATE_PENDING}, 3, 1},
-			{1, runnable, 4, 1},
+			{explanationLifetime / 2, runnable, 4, 1},
 			{0, explanationKey{job: 2}, 5, 0},
 		} {
 			time.Sleep(step.after)
@@ -75,6 +75,31 @@ func TestExplanationsExpire(t *testing.T) {
 				t.Errorf("step %d: %d found after %d calls, want %d after %d", n, found, calls, step.found, step.calls)
 			}
 		}
+	})
+}
+
+// TestExplanationsAreRenewedAhead: who polls does not wait for a renewal, and many who poll cause one.
+func TestExplanationsAreRenewedAhead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		reasons := make(chan string, 1)
+		c := &explanationCache{explain: func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
+			return &volleyv1.ExplainJobResponse{Reason: <-reasons}, nil
+		}}
+		want := func(reason string) {
+			t.Helper()
+			if got := c.explainAll(t.Context(), []explanationKey{{job: 1}})["1"].GetReason(); got != reason {
+				t.Errorf("the reason is %q, want %q", got, reason)
+			}
+		}
+		reasons <- "old"
+		want("old")
+		time.Sleep(explanationLifetime - 1)
+		want("old")
+		want("old")
+		reasons <- "new"
+		time.Sleep(explanationLifetime / 4)
+		want("new")
 	})
 }
 

@@ -28,13 +28,21 @@ type explanationKey struct {
 }
 
 // explanationCache keeps brief explanations of jobs for callers that poll: one reads all nodes, in the engine's
-// goroutine. All are dropped together when the oldest has expired, which bounds the memory too.
+// goroutine. One that is used in the second half of its life is renewed in the background, so that those who poll
+// often do not wait for the journal.
 type explanationCache struct {
 	explain func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error)
 
 	mu      sync.Mutex
-	entries map[explanationKey]*volleyv1.ExplainJobResponse // not written to
-	expires time.Time
+	entries map[explanationKey]cachedExplanation
+	// sweepAt is when the expired entries are next removed.
+	sweepAt time.Time
+}
+
+type cachedExplanation struct {
+	response *volleyv1.ExplainJobResponse // not written to
+	expires  time.Time
+	renewing bool
 }
 
 // explainAll returns the explanations by job id. It leaves out those that fail, as for a job that was deleted
@@ -44,24 +52,51 @@ func (c *explanationCache) explainAll(ctx context.Context, keys []explanationKey
 		return nil
 	}
 	out := make(map[string]*volleyv1.ExplainJobResponse, len(keys))
-	var missing []explanationKey
+	var missing, aging []explanationKey
 	c.mu.Lock()
-	if now := time.Now(); !now.Before(c.expires) {
-		c.entries, c.expires = map[explanationKey]*volleyv1.ExplainJobResponse{}, now.Add(explanationLifetime)
+	now := time.Now()
+	if !now.Before(c.sweepAt) {
+		kept := map[explanationKey]cachedExplanation{} // a map never shrinks
+		for key, e := range c.entries {
+			if now.Before(e.expires) {
+				kept[key] = e
+			}
+		}
+		c.entries, c.sweepAt = kept, now.Add(explanationLifetime)
 	}
-	entries := c.entries
 	for _, key := range keys {
-		if e := entries[key]; e != nil {
-			out[formatID(key.job)] = e
-		} else {
+		e := c.entries[key]
+		if !now.Before(e.expires) {
 			missing = append(missing, key)
+			continue
+		}
+		out[formatID(key.job)] = e.response
+		if !e.renewing && e.expires.Sub(now) < explanationLifetime/2 {
+			e.renewing = true
+			c.entries[key], aging = e, append(aging, key)
 		}
 	}
 	c.mu.Unlock()
 
+	if len(aging) > 0 {
+		go func() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), explanationLifetime)
+			defer cancel()
+			c.compute(ctx, aging, map[string]*volleyv1.ExplainJobResponse{})
+		}()
+	}
+	if len(missing) > 0 {
+		c.compute(ctx, missing, out)
+	}
+	return out
+}
+
+// compute adds new explanations to the cache and to out.
+func (c *explanationCache) compute(ctx context.Context, keys []explanationKey, out map[string]*volleyv1.ExplainJobResponse) {
+	expires := time.Now().Add(explanationLifetime)
 	var group errgroup.Group
 	group.SetLimit(maxExplaining)
-	for _, key := range missing {
+	for _, key := range keys {
 		group.Go(func() error {
 			id := formatID(key.job)
 			e, err := c.explain(ctx, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})
@@ -71,11 +106,10 @@ func (c *explanationCache) explainAll(ctx context.Context, keys []explanationKey
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if out[id] = e; e.GetState() == key.state {
-				entries[key] = e
+				c.entries[key] = cachedExplanation{response: e, expires: expires}
 			}
 			return nil
 		})
 	}
 	_ = group.Wait()
-	return out
 }

@@ -24,6 +24,7 @@ type Engine interface {
 	DoAll(ctx context.Context, commands []engine.Command) []engine.Outcome
 	View(ctx context.Context, f func(*state.State)) error
 	ViewLocal(ctx context.Context, f func(*state.State)) error
+	ViewJobs(ctx context.Context, ids []uint64, f func([]*state.BriefJob)) error
 	// CheckSpace returns an error if the disk has no room for new work.
 	CheckSpace() error
 }

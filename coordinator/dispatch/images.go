@@ -119,6 +119,15 @@ func (im *Images) tick() {
 
 // Wait returns Job.image_wait. Call it in a view.
 func (im *Images) Wait(st *state.State, j *state.Job) *volleyv1.ImageWait {
+	return im.wait(j, func() map[uint32]string { return st.ImageIDs(j) })
+}
+
+// WaitOfBrief is Wait for a job that may be a copy.
+func (im *Images) WaitOfBrief(j *state.BriefJob) *volleyv1.ImageWait {
+	return im.wait(j.Job, j.ImageIDs)
+}
+
+func (im *Images) wait(j *state.Job, imageIDs func() map[uint32]string) *volleyv1.ImageWait {
 	if j.Spec.GetContainer() == nil || j.Counts().GetStarting() == 0 {
 		return nil
 	}
@@ -127,7 +136,7 @@ func (im *Images) Wait(st *state.State, j *state.Job) *volleyv1.ImageWait {
 	if !im.planner.Busy() {
 		return nil
 	}
-	return im.planner.Wait(st.ImageIDs(j))
+	return im.planner.Wait(imageIDs())
 }
 
 // Nodes lists the images of each node, by its name. They must not be modified.

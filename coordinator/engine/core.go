@@ -152,6 +152,7 @@ type Core struct {
 	holds     holdTimers
 	blocks    blockTimers
 	snapshots snapshotter
+	polled    polledJobs
 	// events are those of the batches in flight and of the open one, in order.
 	events []state.Event
 
@@ -163,6 +164,8 @@ type Core struct {
 	boot func() time.Duration
 	// By the Boot clock.
 	lastFull, lastTick, purgeAt time.Duration
+	// confirmedAt is when the last durable batch was proposed: a majority has followed this node since.
+	confirmedAt time.Duration
 }
 
 // batch is what becomes durable together.
@@ -174,6 +177,9 @@ type batch struct {
 	events  int // how many of Core.events are its own
 	// replies are called after the effects are released, reads among them.
 	replies []func(error)
+	// copies are of the polled jobs that it changes.
+	copies     []jobCopy
+	proposedAt time.Duration // by the Boot clock
 }
 
 // NewCore returns a Core with an empty state, ready for the first event of the journal.
@@ -187,6 +193,7 @@ func NewCore(j journal.Journal, clusterID string, o Options, release Release) *C
 	c.drains = drainTimers{}
 	c.holds = holdTimers{boot: o.Boot, avoid: c.sched.Avoid, byJob: map[uint64]multiNodeHold{}, misses: map[uint32]missedStarts{}}
 	c.snapshots = snapshotter{opts: &c.opts, boot: o.Boot}
+	c.polled.opts, c.polled.byID = &c.opts, map[uint64]*polledJob{}
 	return c
 }
 
@@ -368,6 +375,10 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	c.events = append(c.events, c.state.Events()...)
 	c.open.events += len(c.state.Events())
 	c.liveness.noteEntry(e)
+	if state.OutdatesCopies(e) {
+		c.polled.dropAll()
+	}
+	c.polled.noteChanges(c.state.ChangedJobs())
 	return r, nil
 }
 
@@ -425,6 +436,24 @@ func (c *Core) Read(f func(*state.State), done func(error)) {
 	c.whenDurable(done)
 }
 
+// briefJobs returns jobs for a read, nil for those that do not exist, and has them copied if they are polled.
+func (c *Core) briefJobs(ids []uint64) []*state.BriefJob {
+	jobs := make([]*state.BriefJob, len(ids))
+	for n, id := range ids {
+		jobs[n] = c.state.Brief(id)
+	}
+	c.polled.noteView(jobs)
+	switch {
+	case len(c.open.entries) > 0: // propose copies them
+	case len(c.inFlight) > 0:
+		last := &c.inFlight[len(c.inFlight)-1]
+		last.copies = append(last.copies, c.polled.copyOutdated(c.state)...)
+	default:
+		c.polled.publish(c.polled.copyOutdated(c.state))
+	}
+	return jobs
+}
+
 // ReadLocal lets f read what this node has applied, whether it leads or not, and calls done
 // when all that f can have seen is durable: at once on a node that does not lead, which
 // applies only durable entries.
@@ -475,6 +504,7 @@ func (c *Core) Tick(now time.Time) {
 		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
 		c.blocks.tick(c.state, propose, at)
+		c.polled.dropUnread(at)
 	}
 }
 
@@ -509,6 +539,9 @@ func (c *Core) Flush(now time.Time) error {
 			return err
 		}
 	}
+	if len(c.inFlight) == 0 { // a view would not wait for a majority either
+		c.polled.leadsAt(c.boot())
+	}
 	wanted := c.snapshots.wanted
 	if err := c.trySnapshot(); err != nil {
 		return err
@@ -529,6 +562,7 @@ func (c *Core) propose() error {
 	if err != nil {
 		return fmt.Errorf("encode a batch: %w", err)
 	}
+	c.open.proposedAt = c.boot()
 	if err := c.journal.Propose(data); err != nil {
 		if errors.Is(err, journal.ErrNotLeader) {
 			err = ErrNotLeader // and EventFollowing waits in Next
@@ -539,6 +573,8 @@ func (c *Core) propose() error {
 	}
 	c.batches.Add(1)
 	c.bytes.Add(uint64(len(data)))
+	c.open.copies = c.polled.copyOutdated(c.state)
+	c.polled.leadsAt(c.confirmedAt)
 	c.inFlight = append(c.inFlight, c.open)
 	c.open = batch{}
 	return nil
@@ -548,7 +584,9 @@ func (c *Core) propose() error {
 // record, and answers its commands.
 func (c *Core) releaseBatch(record uint64) {
 	b := c.inFlight[0]
-	c.inFlight = c.inFlight[1:]
+	c.inFlight, c.confirmedAt = c.inFlight[1:], b.proposedAt
+	c.polled.publish(b.copies)
+	c.polled.leadsAt(c.confirmedAt)
 	c.publishEvents(record, b.events)
 	if len(b.effects) > 0 {
 		c.release(c.state, b.effects)
@@ -566,6 +604,7 @@ func (c *Core) failPending(err error) {
 		err = fmt.Errorf("%w: %w", ErrStopped, err)
 	}
 	c.leading, c.speculative = false, true
+	c.polled.dropAll()
 	waiting := append(c.inFlight, c.open)
 	c.inFlight, c.open, c.events = nil, batch{}, nil
 	for _, b := range waiting {

@@ -22,6 +22,12 @@
 // most, those of clients and joining workers before reports, so that their latency
 // does not depend on the number of workers.
 //
+// A View waits for every batch in flight, so one slow sync would hold up all
+// clients that poll. ViewJobs answers those from copies of what is durable: see
+// polledJobs. In a cluster it does so only while no batch is in flight, or for
+// 250 ms from the proposal of one that a majority has committed: a leader whose
+// disk hangs may not notice that it was deposed.
+//
 // # Snapshots
 //
 // A snapshot is taken when no batch is in flight, so that the

@@ -489,6 +489,16 @@ func (e *Engine) ViewLocal(ctx context.Context, f func(*state.State)) error {
 	return e.view(ctx, f, true)
 }
 
+// ViewJobs is View of some jobs; f gets nil for one that does not exist. For jobs that are polled it waits neither for
+// the engine nor for the journal: f runs in the caller's goroutine, on copies of what is durable.
+func (e *Engine) ViewJobs(ctx context.Context, ids []uint64, f func([]*state.BriefJob)) error {
+	if jobs, ok := e.core().polled.read(ids); ok {
+		f(jobs)
+		return nil
+	}
+	return e.View(ctx, func(*state.State) { f(e.core().briefJobs(ids)) })
+}
+
 func (e *Engine) view(ctx context.Context, f func(*state.State), here bool) error {
 	var claimed atomic.Bool
 	ran, done := make(chan struct{}), make(chan error, 1)

@@ -21,6 +21,7 @@ type truth struct {
 	// lastLease is the newest that was granted.
 	lastLease uint64
 	events    *eventChecker
+	copies    copyChecker
 }
 
 func newTruth(s *sim) *truth {
@@ -79,6 +80,9 @@ func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 		s.sharing.checkQuotas(e, use)
 		s.pools.checkGrant(e, inPool)
 		t.events.afterApply(t.replica)
+		if err := t.copies.afterApply(t.replica, e); err != nil {
+			s.failf("%v", err)
+		}
 		s.oracle.checkpoints.afterApply(t.replica, e, effects)
 		for _, e := range effects {
 			if g, ok := e.(state.GrantEffect); ok {

@@ -126,11 +126,8 @@ func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 }
 
 func attemptProto(workers *workerTable, j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt {
-	a := &volleyv1.Attempt{
-		Attempt: uint32(r.attempt), StartedAt: j.Created + r.start(), DurationUs: int64(unpackDuration(r.duration)),
-		StatusReason: j.reasons[r.reason].status, Reason: j.reasons[r.reason].detail,
-		PeakMemoryBytes: int64(r.peakKiB) << 10, CpuMs: int64(unpackDuration(r.cpu) / 1000),
-	}
+	a := &volleyv1.Attempt{}
+	j.fillAttempt(a, r)
 	if r.exit != noExit {
 		code := int32(r.exit)
 		a.ExitCode = &code

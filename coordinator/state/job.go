@@ -435,6 +435,14 @@ func (j *Job) endedTasks() *sharding.Set {
 // TaskState of one index.
 func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 	_, r := j.recordOf(i)
+	return j.taskState(i, &r, &s.leases)
+}
+
+// leaseLookup says whether a lease of a job holds a task.
+type leaseLookup interface{ isLeased(j *Job, i uint64) bool }
+
+// taskState is the state of task i, whose record is r.
+func (j *Job) taskState(i uint64, r *record, leases leaseLookup) volleyv1.JobState {
 	switch {
 	case r.phase() == phaseSucceeded, r.phase() == phaseReused:
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
@@ -444,13 +452,35 @@ func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_RUNNING
 	case j.ready.Contains(i), j.Queued():
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
-	case s.leases.isLeased(j, i):
+	case leases.isLeased(j, i):
 		return volleyv1.JobState_JOB_STATE_STARTING
 	case j.multiNode != nil && j.terminal: // no attempt needed this rank
 		return multiNodeState(j)
 	default:
 		return volleyv1.JobState_JOB_STATE_PENDING
 	}
+}
+
+// taskStatusReason says why task i, whose record is r, has ended; empty if it has not.
+func (j *Job) taskStatusReason(i uint64, r *record) string {
+	switch {
+	case j.cancelled.Contains(i):
+		return j.cancelReason
+	case j.depFailed.Contains(i):
+		return reasonDependency
+	case r.phase().terminal():
+		return j.reasons[r.reason].status
+	case j.multiNode != nil && j.terminal:
+		return reasonUnneeded
+	}
+	return ""
+}
+
+// fillAttempt sets the fields of an attempt that need nothing but its record, and no memory.
+func (j *Job) fillAttempt(a *volleyv1.Attempt, r *record) {
+	a.Attempt, a.StartedAt, a.DurationUs = uint32(r.attempt), j.Created+r.start(), int64(unpackDuration(r.duration))
+	a.StatusReason, a.Reason = j.reasons[r.reason].status, j.reasons[r.reason].detail
+	a.PeakMemoryBytes, a.CpuMs = int64(r.peakKiB)<<10, int64(unpackDuration(r.cpu)/1000)
 }
 
 // AddNeverRun adds the tasks that have ended and will not run: cancelled, or

@@ -22,6 +22,8 @@ type jobTable struct {
 	index  *JobIndex
 	// changing has the jobs that the entry that is being applied has added or may write to.
 	changing []*Job
+	// changed has their numbers once it is applied, and those of the jobs that it has removed.
+	changed []uint64
 }
 
 func newJobTable() jobTable {
@@ -59,6 +61,13 @@ func (t *jobTable) writable(id uint64) *Job {
 	return j
 }
 
+// beginChanges is the first step of every entry.
+func (t *jobTable) beginChanges() {
+	if t.changed = t.changed[:0]; cap(t.changed) > 4096 {
+		t.changed = nil
+	}
+}
+
 // finishChanges brings the index up to date with the jobs that were added or written to. It is the
 // last step of every entry.
 func (t *jobTable) finishChanges() {
@@ -67,6 +76,7 @@ func (t *jobTable) finishChanges() {
 		j.indexedState, j.changing = j.State(), false
 		j.eventState = uint8(j.indexedState)
 		j.shareBlankParts()
+		t.changed = append(t.changed, j.ID)
 	}
 	for _, j := range t.changing {
 		if j.terminal {
@@ -100,6 +110,7 @@ func (t *jobTable) add(j *Job) {
 
 func (t *jobTable) remove(j *Job) {
 	t.index.remove(j)
+	t.changed = append(t.changed, j.ID)
 	delete(t.byID, j.ID)
 	delete(t.byKey, j.Key)
 	t.byName.remove(j.Name(), j.ID)

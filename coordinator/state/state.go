@@ -119,9 +119,14 @@ func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
 // Events returns the events of the entry that was applied last. They are valid until the next one.
 func (s *State) Events() []Event { return s.step.events.events }
 
+// ChangedJobs returns the jobs that the entry that was applied last has added, purged or may have written to. They
+// are valid until the next one.
+func (s *State) ChangedJobs() []uint64 { return s.jobs.changed }
+
 // applyUpTo is Apply for an entry of a batch whose stamp is at most the given one, see Replay.
 func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, error) {
 	s.step.effects = s.step.effects[:0]
+	s.jobs.beginChanges()
 	format := FormatOf(e)
 	if format > maxFormat {
 		return Result{}, nil, fmt.Errorf("%w: it is of format %d, this program reads up to %d", ErrFormat, format, maxFormat)
@@ -716,29 +721,12 @@ func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }
 
 // Task renders one index for the public API, without its parameters.
 func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
-	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), Saved: j.checkpointOf(i).proto()}
 	c, r := j.recordOf(i)
-	switch {
-	case j.cancelled.Contains(i):
-		p.StatusReason = j.cancelReason
-	case j.depFailed.Contains(i):
-		p.StatusReason = reasonDependency
-	case r.phase().terminal():
-		p.StatusReason = j.reasons[r.reason].status
-	case j.multiNode != nil && j.terminal:
-		p.StatusReason = reasonUnneeded
-	default:
-	}
+	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), StatusReason: j.taskStatusReason(i, &r), Saved: j.checkpointOf(i).proto()}
 	if c == nil || r.phase() == phaseNone {
 		return p
 	}
 	k := i & (chunkLen - 1)
-	if r.phase() == phaseReused {
-		p.ReusedFrom = j.reasons[r.reason].detail
-		if made, ok := j.RanBy(i); ok {
-			p.ReusedIndex = &made.Index
-		}
-	}
 	for n := range c.history[uint16(k)] {
 		p.Attempts = append(p.Attempts, attemptProto(&s.workers, j, c, uint16(k), &c.history[uint16(k)][n]))
 	}
@@ -747,8 +735,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 		last.Gpu = s.leases.devicesInUse(j, s.workers.byNum[r.worker], i)
 	}
 	if r.phase() == phaseReused {
-		last.Reason = "" // it holds the id of the job that ran it
-		last.StartedAt = s.jobs.ranAt(j, i, &r)
+		s.describeReuse(p, last, j, &r)
 	}
 	p.Attempts = append(p.Attempts, last)
 	if c.output != nil {
@@ -758,6 +745,15 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 		p.Metric = &c.metric[k]
 	}
 	return p
+}
+
+// describeReuse adds where the reused result r comes from to a task and to its last attempt.
+func (s *State) describeReuse(p *volleyv1.Child, last *volleyv1.Attempt, j *Job, r *record) {
+	p.ReusedFrom, last.Reason = last.GetReason(), "" // it holds the id of the job that ran it
+	if made, ok := j.RanBy(p.GetIndex()); ok {
+		p.ReusedIndex = &made.Index
+	}
+	last.StartedAt = s.jobs.ranAt(j, p.GetIndex(), r)
 }
 
 // Lease by number; nil if it is not current.

@@ -880,8 +880,8 @@ type DescribeJobsRequest struct {
 	WithSpec bool `protobuf:"varint,2,opt,name=with_spec,json=withSpec,proto3" json:"with_spec,omitempty"`
 	// For callers that poll many tasks. Names are not accepted as ids. Only the
 	// first detail of each job has `job`, `spec` and `depends_on`. Tasks have no
-	// parameters, output, directories and `saving`, specs no `space` and `inputs`,
-	// and there is no Spot advice.
+	// parameters, output, metric, directories, `saved`, `saving` and use of GPUs,
+	// specs no `space` and `inputs`, and there is no Spot advice.
 	Brief bool `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
 	// With `brief`: explain the jobs of which a waiting task, or the whole, was
 	// asked for while it waits.

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// BriefJob is a job with all that a brief description of it needs from the rest of the state. One from State.Brief
+// is valid until the next entry. One from a JobCopier never changes, and any goroutine may read it.
+type BriefJob struct {
+	*Job
+	// Open is SharePolicy.open.
+	Open bool
+
+	// live is nil in a copy, which has the fields below instead.
+	live *State
+	// leased has the tasks in leases. It is nil if those are all that neither wait for a slot nor have ended.
+	leased *sharding.Set
+	// nodeNames is by the number of the worker.
+	nodeNames []string
+	imageIDs  map[uint32]string
+}
+
+// Brief returns nil if there is no such job.
+func (s *State) Brief(job uint64) *BriefJob {
+	j := s.Job(job)
+	if j == nil {
+		return nil
+	}
+	return &BriefJob{Job: j, Open: s.shares.Policy().GetOpen(), live: s}
+}
+
+// ImageIDs is State.ImageIDs, for a job with tasks that are starting. The map must not be written to.
+func (b *BriefJob) ImageIDs() map[uint32]string {
+	if b.live != nil {
+		return b.live.ImageIDs(b.Job)
+	}
+	return b.imageIDs
+}
+
+func (b *BriefJob) isLeased(j *Job, i uint64) bool {
+	if b.live != nil {
+		return b.live.leases.isLeased(j, i)
+	}
+	return b.leased == nil || b.leased.Contains(i)
+}
+
+func (b *BriefJob) nodeName(worker uint32) string {
+	switch {
+	case b.live != nil:
+		if w := b.live.workers.get(worker); w != nil {
+			return w.Name()
+		}
+	case int(worker) < len(b.nodeNames):
+		return b.nodeNames[worker]
+	}
+	return ""
+}
+
+// TaskArena allocates the messages of many tasks together. The zero value is ready.
+type TaskArena struct {
+	children []volleyv1.Child
+	attempts []attemptMemory
+}
+
+// attemptMemory is an attempt with what it points to, and the list of a task that has no other.
+type attemptMemory struct {
+	attempt  volleyv1.Attempt
+	exitCode int32
+	list     [1]*volleyv1.Attempt
+}
+
+// nextOf takes an element from free, which it fills with n new ones when it is empty.
+func nextOf[T any](free *[]T, n int) *T {
+	if len(*free) == 0 {
+		*free = make([]T, max(n, 1))
+	}
+	next := &(*free)[0]
+	*free = (*free)[1:]
+	return next
+}
+
+// Task is State.Task without output, metric, checkpoint and the use of GPUs. expected is how many tasks the arena
+// may yet be asked for.
+func (b *BriefJob) Task(i uint64, arena *TaskArena, expected int) *volleyv1.Child {
+	c, r := b.recordOf(i)
+	p := nextOf(&arena.children, expected)
+	p.Index, p.State, p.StatusReason = i, b.taskState(i, &r, b), b.taskStatusReason(i, &r)
+	if c == nil || r.phase() == phaseNone {
+		return p
+	}
+	add := func(r *record) *volleyv1.Attempt {
+		m := nextOf(&arena.attempts, expected)
+		b.fillAttempt(&m.attempt, r)
+		if m.attempt.Node = b.nodeName(r.worker); r.exit != noExit {
+			m.exitCode, m.attempt.ExitCode = int32(r.exit), &m.exitCode
+		}
+		if p.Attempts == nil {
+			p.Attempts = m.list[:0]
+		}
+		p.Attempts = append(p.Attempts, &m.attempt)
+		return &m.attempt
+	}
+	earlier := c.history[uint16(i&(chunkLen-1))]
+	for n := range earlier {
+		add(&earlier[n])
+	}
+	if last := add(&r); r.phase() == phaseReused { // such a job is never copied
+		b.live.describeReuse(p, last, b.Job, &r)
+	}
+	return p
+}
