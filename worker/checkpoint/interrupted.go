@@ -204,7 +204,10 @@ func (s *interruptedDir) splitAtLastSave() {
 // replaced and removed nothing.
 func (s *interruptedDir) canUndo() bool {
 	if s.isFirst { // a rename may have replaced an unknown file
-		return !slices.ContainsFunc(s.files, func(f *file) bool { return s.created[f.path] && f.mode.IsRegular() && s.isRenamed(f) })
+		return !slices.ContainsFunc(s.files, func(f *file) bool {
+			// In a new folder, a file that took a while and was followed by another only looks renamed.
+			return s.created[f.path] && f.mode.IsRegular() && (s.hasTimesOfRename(f) || !s.created[path.Dir(f.path)] && s.isRenamed(f))
+		})
 	}
 	has := countPatterns(s.kept)
 	for kind, n := range countPatterns(s.before) {
@@ -228,13 +231,8 @@ const fileClockTick = 10 * time.Millisecond
 // case the folder has changed in the same tick, whereas a file written in place changes its folder only
 // when it is created.
 func (s *interruptedDir) isRenamed(f *file) bool {
-	if f.stamp.changed > f.stamp.modified {
+	if s.hasTimesOfRename(f) {
 		return true
-	}
-	for dir := path.Dir(f.path); dir != "."; dir = path.Dir(dir) {
-		if d := s.folders[dir].stamp; d.changed > d.modified && d.changed >= f.stamp.changed {
-			return true
-		}
 	}
 	folder, err := os.Lstat(filepath.Dir(filepath.Join(s.dir, f.path)))
 	if err != nil || f.stamp.changed-folder.ModTime().UnixNano() > int64(fileClockTick) {
@@ -246,6 +244,19 @@ func (s *interruptedDir) isRenamed(f *file) bool {
 	}
 	return born > 0 && f.stamp.changed-born > int64(fileClockTick) ||
 		len(s.before) == 0 && !isNewFolder // a wrong guess loses nothing
+}
+
+// hasTimesOfRename is isRenamed without its guesses.
+func (s *interruptedDir) hasTimesOfRename(f *file) bool {
+	if f.stamp.changed > f.stamp.modified {
+		return true
+	}
+	for dir := path.Dir(f.path); dir != "."; dir = path.Dir(dir) {
+		if d := s.folders[dir].stamp; d.changed > d.modified && d.changed >= f.stamp.changed {
+			return true
+		}
+	}
+	return false
 }
 
 // survivesKill says whether a file is usable wherever its writer was killed: a log, which is only

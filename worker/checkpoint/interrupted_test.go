@@ -48,6 +48,11 @@ func moves(n int, from, to string) []step {
 	}}
 }
 
+// waitsATick lets the clock of files go on, in save 2.
+func waitsATick(n int) []step {
+	return []step{func(string) error { return clock.Sleep(context.Background(), time.Duration(n-1)*3*fileClockTick) }}
+}
+
 func adds(name, text string) []step {
 	return []step{func(dir string) error { return addTo(filepath.Join(dir, name), text) }}
 }
@@ -100,6 +105,13 @@ func TestInterruptedSave(t *testing.T) {
 				dir := fmt.Sprintf("checkpoint-%d/", n)
 				return slices.Concat(makes(dir), inPlace(dir+"model.safetensors", large(n)), inPlace(dir+"optimizer.pt", large(n)), adds(dir+"trainer_state.json", "{}"))
 			}, "111111112", "111111112",
+		},
+		"Hugging Face, with a model that takes its time": {
+			func(n int) []step {
+				dir := fmt.Sprintf("checkpoint-%d/", n)
+				model := inPlace(dir+"model.safetensors", large(n))
+				return slices.Concat(makes(dir), model[:2], waitsATick(n), model[2:], inPlace(dir+"optimizer.pt", large(n)))
+			}, "1111111", "1111111",
 		},
 		"Hugging Face, through a temporary folder": {
 			func(n int) []step {
