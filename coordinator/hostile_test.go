@@ -59,10 +59,14 @@ func newBesieged(t testing.TB) *besieged {
 		DataDir: t.TempDir(), Listen: b.addr, Version: "test", CA: b.ca, TLS: b.identity(pki.Coordinator, "c1"), Audit: log,
 		Cluster: &Cluster{NodeID: "c1", Peers: []journal.Peer{{ID: "c1", Addr: b.addr}}},
 	})
-	// What is cut off after its time is waited for by these tests.
-	b.portMux.handshakeLimit.Store(int64(500 * time.Millisecond))
+	b.portMux.handshakeLimit.Store(int64(waittest.Patience))
 	b.works()
 	return b
+}
+
+// cutOffSlowHandshakes is for tests that wait for that. On a busy machine it cuts off good handshakes, too.
+func (b *besieged) cutOffSlowHandshakes() {
+	b.portMux.handshakeLimit.Store(int64(500 * time.Millisecond))
 }
 
 func (b *besieged) identity(role pki.Role, name string) *pki.Dir {
@@ -202,6 +206,7 @@ func rounds() int {
 // to who is nobody, nothing stays, and the server goes on.
 func TestHostileBytes(t *testing.T) {
 	b := newBesieged(t)
+	b.cutOffSlowHandshakes()
 	rng := rand.New(rand.NewPCG(hostileSeed, 0))
 	known := b.knows()
 	before := holds(t)
@@ -279,7 +284,6 @@ func TestHostileLoopback(t *testing.T) {
 // message, as everybody; also of the kind that a worker sends over its session.
 func TestHostileCalls(t *testing.T) {
 	b := newBesieged(t)
-	b.portMux.handshakeLimit.Store(int64(time.Minute)) // no handshake is to be cut off here
 	before := holds(t)
 	rng := rand.New(rand.NewPCG(hostileSeed, 1))
 	told := map[codes.Code]int{}
@@ -367,6 +371,7 @@ var breaks = map[string]bool{
 // bounded in number and time, and do not keep others out.
 func TestCrowds(t *testing.T) {
 	b := newBesieged(t)
+	b.cutOffSlowHandshakes()
 	before := holds(t)
 	for _, c := range []*connLimiter{b.portMux.handshakes, b.portMux.anonymous} {
 		c.mu.Lock()

@@ -25,6 +25,7 @@ import (
 // on; a panic of it would end the fuzzer.
 func FuzzPort(f *testing.F) {
 	b := newBesieged(f)
+	b.cutOffSlowHandshakes()
 	confs := []*tls.Config{nil}
 	for _, proto := range []string{"h2", protoRaft, ""} {
 		for _, role := range []pki.Role{"", pki.Worker, pki.Coordinator} {

@@ -3,6 +3,7 @@
 package journal_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/journal/journaltest"
+	"github.com/volley-batch/volley/internal/clock"
 )
 
 // cluster is three nodes; the subject is node a. The others only follow.
@@ -81,16 +83,24 @@ func (c *cluster) separate(id string, off bool) {
 }
 
 // follow opens a node that stands for election last, and takes its events. Where
-// the machine is so slow that it wins, it is cut off until it gives up, since the
-// leader of the suite is node a.
+// the machine is so slow that it wins, it hands over to node a, the leader of the
+// suite. To cut it off would not do: node a might lack its last record each time, and
+// so never be elected.
 func (c *cluster) follow(id string) {
 	j, err := c.open(id, 1500*time.Millisecond)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	stop, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for clock.Sleep(ctx, 50*time.Millisecond) == nil {
+			if j.Stats().Leading {
+				_ = j.TransferTo(ctx, "a") // it fails while node a is away
+			}
+		}
+	})
+	running.Go(func() {
 		for {
 			select {
 			case <-j.Ready():
@@ -101,23 +111,18 @@ func (c *cluster) follow(id string) {
 							c.t.Errorf("node %s: snapshot: %v", id, err)
 						}
 					}
-					switch ev.Kind {
-					case journal.EventLeading:
-						c.separate(id, true)
-					case journal.EventFollowing:
-						c.separate(id, false)
-					case journal.EventFailed:
+					if ev.Kind == journal.EventFailed {
 						c.t.Errorf("node %s: %v", id, ev.Err)
 					}
 				}
-			case <-stop:
+			case <-ctx.Done():
 				return
 			}
 		}
-	}()
+	})
 	c.stops = append(c.stops, func() {
-		close(stop)
-		<-stopped
+		stop()
+		running.Wait()
 		if err := j.Close(); err != nil {
 			c.t.Errorf("close %s: %v", id, err)
 		}

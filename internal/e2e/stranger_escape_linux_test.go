@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -141,6 +142,7 @@ func (p prison) attempts() map[string]func() error {
 			return err
 		},
 		"fork without end": func() error {
+			startSpareThreads()
 			var all []*exec.Cmd
 			defer func() {
 				for _, c := range all {
@@ -161,6 +163,24 @@ func (p prison) attempts() map[string]func() error {
 			return nil
 		},
 	}
+}
+
+// startSpareThreads leaves the runtime with idle threads. Threads count as processes, and a Go program that needs
+// another one at the limit crashes.
+func startSpareThreads() {
+	const spare = 16
+	runtime.GOMAXPROCS(1)
+	var locked, done sync.WaitGroup
+	locked.Add(spare)
+	for range spare {
+		done.Go(func() {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			locked.Done()
+			locked.Wait()
+		})
+	}
+	done.Wait()
 }
 
 // escape makes the attempts, and says of each what has become of it.
