@@ -5,10 +5,15 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -20,7 +25,7 @@ func newRerunCommand(a *app) *cobra.Command {
 		Short: "Run tasks of an ended job again",
 		Long: `Run the failed tasks of an ended job again, or all tasks with --all. Each gets its
 full number of attempts. Records of a map that were skipped are tried again by
-running the job file again.`,
+running the job file again. The job keeps its files and the digest of its image.`,
 		Example:           "  volley rerun 3 && volley wait 3",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
@@ -50,9 +55,11 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 			return err
 		}
 		var job *volleyv1.Job // nil: the details that it would add are not printed
+		var img *volleyv1.Image
 		skips := false
 		if d, err := s.Job(ctx, client.Ref{ID: ids[0]}); err == nil {
 			job, skips = d.Job, d.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+			img = d.Spec.GetContainer().GetImage()
 		}
 		if skips && !all && job.GetRecords().GetFailed() > 0 {
 			defer fmt.Fprintln(a.out, "to try skipped records again, run the job file again")
@@ -70,9 +77,47 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 			noun = "rank"
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], render.Plural(n, noun))
+		warnOfMovedTag(ctx, a.err, s, job, img)
 		if s.embedded != nil && !s.embedded.HasWorker() {
 			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 		}
 		return nil
 	})
+}
+
+// movedTagPatience bounds the wait for a registry. The tasks are queued already.
+const movedTagPatience = 5 * time.Second
+
+// warnOfMovedTag prints the movedTagNote of the user's own job, whose image may be nil. Others have chosen a registry
+// that this user may not want to call.
+func warnOfMovedTag(ctx context.Context, stderr io.Writer, s *session, job *volleyv1.Job, img *volleyv1.Image) {
+	if img == nil {
+		return
+	}
+	if me, err := certifiedUser(ctx, s); err != nil || !isOwnJob(me, job) {
+		return
+	}
+	if loaded, err := s.LoadedImages(ctx); err == nil {
+		if note := movedTagNote(ctx, img, loaded); note != "" {
+			fmt.Fprintln(stderr, "warning:", note)
+		}
+	}
+}
+
+// movedTagNote says that the name of a job's image means another image now. It is empty if not, or if that is not known.
+func movedTagNote(ctx context.Context, img *volleyv1.Image, loaded []*volleyv1.Image) string {
+	if img.GetDigest() == "" || image.IsPath(img.GetName()) || strings.Contains(img.GetName(), "@") {
+		return ""
+	}
+	current := image.FindLoaded(loaded, img.GetName())
+	if current == nil && img.GetRepository() != "" {
+		ctx, cancel := context.WithTimeout(ctx, movedTagPatience)
+		defer cancel()
+		current, _ = image.Resolve(ctx, img.GetName())
+	}
+	if current == nil || current.GetDigest() == img.GetDigest() {
+		return ""
+	}
+	return render.Clean(fmt.Sprintf("%s now means %s, and the job keeps %s: submit it again to use the new image",
+		img.GetName(), imagespec.ShortDigest(current.GetDigest()), imagespec.ShortDigest(img.GetDigest())))
 }
