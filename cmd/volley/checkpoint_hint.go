@@ -28,11 +28,11 @@ func earlierCheckpointHint(ctx context.Context, s *session, spec *volleyv1.JobSp
 		return ""
 	}
 	me, _ := certifiedUser(ctx, s) // the hint is optional
-	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), User: me.GetName(), PageSize: maxHintJobs}), maxHintJobs) {
+	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), User: me.GetName(), PageSize: maxHintJobs}), maxHintJobs, nil) {
 		if err != nil {
 			return "" // the hint is optional
 		}
-		for c, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: j.GetId(), PageSize: maxHintTasks}), maxHintTasks) {
+		for c, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: j.GetId(), PageSize: maxHintTasks}), maxHintTasks, nil) {
 			if err != nil {
 				break
 			}

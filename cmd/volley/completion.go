@@ -78,7 +78,7 @@ func completeTask(a *app, most int) completer {
 
 func offerJobs(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
 	var jobs []*volleyv1.Job
-	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{PageSize: maxJobCompletions}), maxJobCompletions) {
+	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{PageSize: maxJobCompletions}), maxJobCompletions, nil) {
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +184,7 @@ func offerPools(ctx context.Context, s *session, _ []string, prefix string) (lis
 
 // offerNames offers the names of the newest jobs.
 func offerNames(ctx context.Context, s *session, args []string, prefix string) (list []cobra.Completion, err error) {
-	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{PageSize: maxJobCompletions}), maxJobCompletions) {
+	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{PageSize: maxJobCompletions}), maxJobCompletions, nil) {
 		if err != nil {
 			return nil, err
 		}

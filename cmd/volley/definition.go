@@ -137,7 +137,7 @@ func newDefinitionLsCommand(a *app) *cobra.Command {
 			req.Active = new(true)
 		}
 		more := false
-		for d, err := range firstNOfMore(s.Definitions(ctx, req), limit, &more) {
+		for d, err := range firstN(s.Definitions(ctx, req), limit, &more) {
 			if err != nil {
 				return nil, err
 			}
@@ -324,7 +324,7 @@ of their group and operators may do this.`,
 // offerRevisions offers NAME:REVISION of the first active definitions.
 func offerRevisions(ctx context.Context, s *session, args []string, prefix string) (list []cobra.Completion, _ error) {
 	const mostRead = 1000
-	for d, err := range firstN(s.Definitions(ctx, &volleyv1.ListDefinitionsRequest{Active: new(true), NewestFirst: true}), mostRead) {
+	for d, err := range firstN(s.Definitions(ctx, &volleyv1.ListDefinitionsRequest{Active: new(true), NewestFirst: true}), mostRead, nil) {
 		if err != nil {
 			return nil, err
 		}

@@ -251,7 +251,7 @@ func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []strin
 	if job.GetCounts().GetSkipped() == 0 {
 		return nil
 	}
-	for c, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job.Id}), most) {
+	for c, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job.Id}), most, nil) {
 		if err == nil && c.ReusedFrom != "" && !slices.Contains(ids, c.ReusedFrom) {
 			ids = append(ids, c.ReusedFrom)
 		}

@@ -88,8 +88,9 @@ func printList[T proto.Message](a *app, format render.Format, what string, l ren
 	return err
 }
 
-// firstNOfMore is firstN that reads one more element, and sets *more if there is one.
-func firstNOfMore[T any](seq iter.Seq2[T, error], n int, more *bool) iter.Seq2[T, error] {
+// firstN ends a sequence after n elements. 0 means no limit. Unless more is nil, it reads one more element, which may
+// take a call, and sets *more if there is one.
+func firstN[T any](seq iter.Seq2[T, error], n int, more *bool) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		count := 0
 		for v, err := range seq {
@@ -97,25 +98,7 @@ func firstNOfMore[T any](seq iter.Seq2[T, error], n int, more *bool) iter.Seq2[T
 				*more = err == nil
 				return
 			}
-			if !yield(v, err) {
-				return
-			}
-		}
-	}
-}
-
-// firstN ends a sequence after n elements. 0 means no limit.
-func firstN[T any](seq iter.Seq2[T, error], n int) iter.Seq2[T, error] {
-	if n == 0 {
-		return seq
-	}
-	return func(yield func(T, error) bool) {
-		left := n
-		for v, err := range seq {
-			if !yield(v, err) {
-				return
-			}
-			if left--; left == 0 {
+			if !yield(v, err) || count == n && more == nil {
 				return
 			}
 		}

@@ -81,7 +81,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		if len(args) == 0 {
 			var listed []*volleyv1.Job
 			err := printList(a, format, "jobs", jobListing(time.Now()), func(yield func(*volleyv1.Job, error) bool) {
-				for j, err := range firstNOfMore(s.List(ctx, req), o.limit, &more) {
+				for j, err := range firstN(s.List(ctx, req), o.limit, &more) {
 					if forPeople && err == nil && !client.Terminal(j.State) {
 						listed = append(listed, j)
 					}
@@ -109,7 +109,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		if d.Job.MultiNode {
 			what = "ranks"
 		}
-		err = printList(a, format, what, taskListing(d.Job), firstNOfMore(tasks, o.limit, &more))
+		err = printList(a, format, what, taskListing(d.Job), firstN(tasks, o.limit, &more))
 		if forPeople {
 			warnNoWorker(a.err, s, d.Job)
 		}

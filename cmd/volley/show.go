@@ -537,7 +537,7 @@ func printRanks(ctx context.Context, a *app, s *session, j *volleyv1.Job) error 
 	if _, err := fmt.Fprintln(a.out); err != nil {
 		return err
 	}
-	if err := taskListing(j).Write(a.out, render.FormatTable, a.outStyle(), a.width(a.out), firstN(list, maxRankRows)); err != nil {
+	if err := taskListing(j).Write(a.out, render.FormatTable, a.outStyle(), a.width(a.out), firstN(list, maxRankRows, nil)); err != nil {
 		return err
 	}
 	if j.Size > maxRankRows {
