@@ -118,7 +118,7 @@ are. The value default resets a time or a percentage.
 	f.Func("lose", "preempt no task that would lose more than this `duration` of its work", sets("max_lost_ms", parseMaxLost))
 	f.Func("min-run", "reclaim no task that has run for less than this `duration`", sets("min_run_ms", parseMinRun))
 	f.Func("lost-budget", "lose at most this `percentage` of a pool's time in any hour to preemption", sets("lost_budget_milli", parseLostBudget))
-	registerFlagCompleter(a, c, "reclaim", offerPools)
+	registerFlagCompleter(a, c, "reclaim", offerListedPools)
 	return c
 }
 

@@ -167,6 +167,7 @@ they have it. The workers of a cluster go on after Ctrl-C.`,
 		},
 	}
 	c.Flags().StringVar(&pool, "pool", "", "only the nodes of this `pool`")
+	registerFlagCompleter(a, c, "pool", offerListedPools)
 	c.Flags().StringVar(&login, "login", "worker", "`whose` login for the registry the nodes use: worker, or submitter for yours")
 	_ = c.RegisterFlagCompletionFunc("login", cobra.FixedCompletions([]string{"worker", "submitter"}, cobra.ShellCompDirectiveNoFileComp))
 	c.ValidArgsFunction = remoteCompleter(a, 1, offerImages)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -85,7 +86,7 @@ func knownSubjects(ctx context.Context, s *session) (known []string, complete bo
 // warnOfUnknownQueue warns of a queue without settings where others have some. One that has jobs is taken to be
 // meant, unless its name is nearly that of another. With orQuota, a quota of its own counts as a setting.
 func warnOfUnknownQueue(ctx context.Context, stderr io.Writer, s *session, name string, orQuota bool) {
-	if name == "" || name == "default" {
+	if name == "" || name == builtin.Queue {
 		return
 	}
 	queues, _ := s.Queues(ctx)
@@ -114,13 +115,15 @@ func warnOfUnknownPools(ctx context.Context, stderr io.Writer, s *session, pools
 	if len(pools) == 0 {
 		return
 	}
-	nodes, _ := s.Nodes(ctx)
+	all, _ := s.Pools(ctx)
 	var known []string
-	for _, n := range nodes {
-		known = append(known, n.GetPool())
+	for _, p := range all {
+		if p.GetNodes() > 0 {
+			known = append(known, p.GetPool().GetName())
+		}
 	}
 	for _, pool := range pools {
-		if pool == "*" || slices.Contains(known, pool) || len(nodes) == 0 && pool != "default" {
+		if pool == "*" || slices.Contains(known, pool) || len(known) == 0 && pool != "default" {
 			continue
 		}
 		hint := "; '*' means all nodes, also those without a pool, and '' none"

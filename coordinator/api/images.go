@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -56,9 +58,10 @@ func (s *imageService) PullImage(ctx context.Context, req *volleyv1.PullImageReq
 	}
 	able := map[uint32]bool{}
 	if err := s.engine.View(ctx, func(st *state.State) {
+		pool := st.Pools().Get(cmp.Or(req.GetPool(), builtin.Pool))
 		for _, node := range s.nodes.Nodes() {
 			w := st.WorkerByNode(node.GetNodeId())
-			if w == nil || req.GetPool() != "" && w.Pool() != req.GetPool() {
+			if w == nil || !pool.Has(w) {
 				continue
 			}
 			support := w.Hello.GetImages()

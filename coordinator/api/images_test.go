@@ -79,10 +79,18 @@ func TestPullImageAsksAbleNodes(t *testing.T) {
 	c.Until("all have reported", func(*state.State) bool { return len(c.Dispatch.Images().Nodes()) == 4 })
 	img, _ := imageOfLayer("app:1", "layer")
 	img.Repository = "registry.example/app"
+	_, err := volleyv1.NewPoolServiceClient(c.Conn).PutPool(c.Ctx, &volleyv1.PutPoolRequest{Pool: &volleyv1.Pool{Name: "named", Nodes: []string{"ab*"}}})
+	wantStatus(t, err, codes.OK)
 	for _, tt := range []struct {
 		pool, platform string
 		want           []string
-	}{{"", "linux/amd64", []string{"able", "gpu"}}, {"gpu", "linux/amd64", []string{"gpu"}}, {"", "linux/arm64", nil}} {
+	}{
+		{"", "linux/amd64", []string{"able", "gpu"}},
+		{"volley", "linux/amd64", []string{"able", "gpu"}},
+		{"gpu", "linux/amd64", []string{"gpu"}},
+		{"named", "linux/amd64", []string{"able"}},
+		{"", "linux/arm64", nil},
+	} {
 		img.Variants[0].Platform = tt.platform
 		r, err := volleyv1.NewImageServiceClient(c.Conn).PullImage(c.Ctx, &volleyv1.PullImageRequest{Image: img, Pool: tt.pool})
 		if err != nil || !slices.Equal(r.GetNodeIds(), tt.want) {

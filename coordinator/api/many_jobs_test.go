@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/benchtest"
+	"github.com/volley-batch/volley/internal/builtin"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -41,7 +42,7 @@ func (m *manyJobs) apply(e *journalv1.Entry) state.Result {
 
 // submit adds a job. Every third one comes a millisecond later.
 func (m *manyJobs) submit(name, user string) uint64 {
-	op := &journalv1.Submit{Size: 1, User: user, Tally: true, Spec: &volleyv1.JobSpec{Name: name, Queue: defaultQueue}}
+	op := &journalv1.Submit{Size: 1, User: user, Tally: true, Spec: &volleyv1.JobSpec{Name: name, Queue: builtin.Queue}}
 	return m.apply(&journalv1.Entry{TimeMs: m.Now() + int64(m.LastJob()%3/2), Op: &journalv1.Entry_Submit{Submit: op}}).Job
 }
 

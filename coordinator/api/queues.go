@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/pki"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -53,7 +54,7 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 		name := q.GetName()
 		update.keepOthers(q, st.Queue(name))
 		q.Name = name
-		return checkPutMode(req.GetMode(), "queue", name, st.Queue(name) != nil || name == defaultQueue)
+		return checkPutMode(req.GetMode(), "queue", name, st.Queue(name) != nil || name == builtin.Queue)
 	}}); err != nil {
 		return nil, toStatus(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/secret"
 	"github.com/volley-batch/volley/internal/why"
@@ -39,8 +40,6 @@ type submitter struct {
 	secrets *secret.Keeper // may be nil
 	aws     *awsJobCompleter
 }
-
-const defaultQueue = "default"
 
 const (
 	// maxJobsInCall bounds the jobs of one SubmitJobs.
@@ -199,7 +198,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 	}
 	defer p.close()
 	if spec.Queue == "" {
-		spec.Queue = defaultQueue
+		spec.Queue = builtin.Queue
 	}
 	if err := who.chooseGroup(spec); err != nil {
 		return nil, err

@@ -17,12 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// builtInEnvironment is the pool of all nodes.
-const builtInEnvironment = "volley"
 
 // environmentOperations are the operations on compute environments, which are pools.
 type environmentOperations struct{ api *clients }
@@ -202,7 +200,7 @@ func (o environmentOperations) delete(ctx context.Context, _ *Call, r *deleteEnv
 	switch info := findPool(pools, name); {
 	case info == nil:
 		return none, nil
-	case name == builtInEnvironment:
+	case name == builtin.Pool:
 		return none, clientError("Cannot delete, compute environment %s is built in", name)
 	case len(info.GetQueues()) > 0:
 		return none, clientError("Cannot delete, found existing JobQueue relationship: compute environment %s is used by %s", name, strings.Join(info.GetQueues(), ", "))

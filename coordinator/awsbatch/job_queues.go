@@ -14,11 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// builtInQueue exists without settings.
-const builtInQueue = "default"
 
 // queueOperations are the operations on job queues.
 type queueOperations struct{ api *clients }
@@ -216,7 +214,7 @@ func (o queueOperations) applyChange(ctx context.Context, call *Call, q *volleyv
 // checkOrder returns order with names for ARNs.
 func (o queueOperations) checkOrder(ctx context.Context, call *Call, order []environmentOrder) ([]environmentOrder, error) {
 	if len(order) == 0 {
-		return nil, clientError("computeEnvironmentOrder must have at least one compute environment; %q has all nodes", builtInEnvironment)
+		return nil, clientError("computeEnvironmentOrder must have at least one compute environment; %q has all nodes", builtin.Pool)
 	}
 	pools, err := listPools(ctx, o.api)
 	if err != nil {
@@ -259,7 +257,7 @@ func (o queueOperations) delete(ctx context.Context, _ *Call, r *deleteQueueRequ
 	case queue == nil:
 		// An earlier call may have failed at its last step.
 		return none, applySchedulingPolicies(ctx, o.api)
-	case name == builtInQueue:
+	case name == builtin.Queue:
 		return none, clientError("Cannot delete, job queue %s is built in", name)
 	case !queue.GetDisabled():
 		return none, clientError("Cannot delete an enabled job queue, set the state to DISABLED first: %s", name)
@@ -363,7 +361,7 @@ func describeQueue(call *Call, q *volleyv1.Queue) withOthers[queueDetail] {
 	}
 	pools := q.GetPools()
 	if len(pools) == 0 {
-		pools = []string{builtInEnvironment}
+		pools = []string{builtin.Pool}
 	}
 	if !slices.Equal(poolsInOrder(d.Order), pools) {
 		d.Order = nil
@@ -389,9 +387,9 @@ func (o queueOperations) list(ctx context.Context) ([]*volleyv1.Queue, error) {
 			queues = append(queues, info.GetQueue())
 		}
 	}
-	i, found := slices.BinarySearchFunc(queues, builtInQueue, func(q *volleyv1.Queue, name string) int { return strings.Compare(q.GetName(), name) })
+	i, found := slices.BinarySearchFunc(queues, builtin.Queue, func(q *volleyv1.Queue, name string) int { return strings.Compare(q.GetName(), name) })
 	if !found {
-		queues = slices.Insert(queues, i, &volleyv1.Queue{Name: builtInQueue})
+		queues = slices.Insert(queues, i, &volleyv1.Queue{Name: builtin.Queue})
 	}
 	return queues, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -282,7 +283,7 @@ func queueName(j *state.Job) string {
 	if q := j.Spec.GetQueue(); q != "" {
 		return q
 	}
-	return "default"
+	return builtin.Queue
 }
 
 // explainEndingTooSoon explains that all nodes which could hold a task end before it would.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -244,7 +245,7 @@ func (a *workAhead) explain(waits string, r *volleyv1.ExplainJobResponse) bool {
 		r.Remedy = "wait for running tasks to end; an operator changes it with `volley cluster set --compute-reservation`"
 		return true
 	case a.higherTier.jobs > 0:
-		queue := cmp.Or(a.firstOfTier.Key.Queue, "default")
+		queue := cmp.Or(a.firstOfTier.Key.Queue, builtin.Queue)
 		r.Reason = fmt.Sprintf("%s behind %s with %s in queues of a higher tier, first %s (tier %d)",
 			waits, plural(a.higherTier.jobs, "job"), a.higherTier.formatTasks(), queue, a.firstOfTier.Tier())
 		if first := a.s.Job(a.firstOfTier.Jobs()[0]); first.MultiNode() == nil {

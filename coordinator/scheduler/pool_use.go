@@ -15,7 +15,9 @@ const allPools = "*"
 // Amounts are those of state.TaskAmount.
 type poolUse struct {
 	pool string
-	kind state.UseKind
+	// members is nil for allPools.
+	members *state.Pool
+	kind    state.UseKind
 	// held counts stops under way as done, and kept room as used.
 	held map[state.Owner]int64
 	// parts divides the pool by weight among those who use it or wait for it.
@@ -27,6 +29,9 @@ type poolUse struct {
 // newPoolUse measures a pool. waiting are the classes with work of the kind.
 func newPoolUse(s *state.State, pool string, kind state.UseKind, waiting []*state.Class) *poolUse {
 	u := &poolUse{pool: pool, kind: kind, held: map[state.Owner]int64{}, parts: map[state.Owner]int64{}}
+	if pool != allPools {
+		u.members = s.Pools().Get(pool)
+	}
 	var workers []*state.Worker
 	var capacity int64
 	for _, w := range s.Workers() {
@@ -84,7 +89,7 @@ func capacityOf(s *state.State, w *state.Worker, kind state.UseKind) (amount int
 	return amount
 }
 
-func (u *poolUse) has(w *state.Worker) bool { return u.pool == allPools || w.Pool() == u.pool }
+func (u *poolUse) has(w *state.Worker) bool { return u.members == nil || u.members.Has(w) }
 
 // add counts n more tasks of an owner; n may be negative.
 func (u *poolUse) add(owner state.Owner, w *state.Worker, t state.Shape, n int64) {

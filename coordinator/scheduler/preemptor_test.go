@@ -554,6 +554,20 @@ func TestPreempt(t *testing.T) {
 			c.save(1, 8)
 			c.expect()
 		},
+		"reclaim goes by the nodes that a pool selects": func(c *preemptCluster) {
+			c.putPolicy(&volleyv1.SharePolicy{ReclaimPools: []string{"named"}})
+			c.do(&journalv1.Entry{Op: &journalv1.Entry_PoolPut{PoolPut: &volleyv1.Pool{Name: "named", Nodes: []string{"a"}}}})
+			c.node("a", 4)
+			c.node("b", 12)
+			c.submit("bob", "", 100, nil)
+			c.run(time.Second)
+			c.submit("ann", "", 100, nil)
+			c.expect()
+			c.now += reclaimAfterMS
+			c.expect("stop 1:3 for 2")
+			c.obeyAll()
+			c.expect("a: 1 of job 2")
+		},
 		"reclaim leaves nobody with less than half": func(c *preemptCluster) {
 			c.putPolicy(&volleyv1.SharePolicy{ReclaimPools: []string{"*"}})
 			c.node("a", 4)

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // BuiltInPool has all nodes. Tasks run in it unless their queue or their job names another.
-const BuiltInPool = "volley"
+const BuiltInPool = builtin.Pool
 
 // Pool is a set of nodes, with limits on what the leases that were granted in it hold together. It never changes:
 // new settings make a new one.

@@ -11,13 +11,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/tags"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// builtInQueue exists without settings. Its first tag gives it some, as it does to a pool.
-const builtInQueue = "default"
 
 // taggedResource is something that has tags.
 type taggedResource struct {
@@ -66,7 +64,8 @@ func findTagged(s *State, kind volleyv1.ResourceKind, name string) (taggedResour
 		}}, err
 	case volleyv1.ResourceKind_RESOURCE_KIND_QUEUE:
 		noun = "queue"
-		if q := s.queues[name]; q != nil || name == builtInQueue {
+		// The first tag gives the built-in queue settings, as it does to a pool.
+		if q := s.queues[name]; q != nil || name == builtin.Queue {
 			return taggedResource{q.GetTags(), func(list []*volleyv1.Tag) error {
 				changed := cmp.Or(proto.CloneOf(q), &volleyv1.Queue{Name: name})
 				changed.Tags = list

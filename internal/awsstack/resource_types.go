@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 )
 
 const typePrefix = "AWS::Batch::"
@@ -45,11 +46,11 @@ var resourceTypes = []*resourceType{
 		describe: describeConsumable, create: createBy("CreateConsumableResource"), checkUpdate: checkSame("resourceType"), update: updateConsumable, remove: removeConsumable,
 	},
 	{
-		shape: "ComputeEnvironment", kind: awsid.ComputeEnvironment, nameProperty: "ComputeEnvironmentName", arnAttribute: "ComputeEnvironmentArn", builtIn: "volley",
+		shape: "ComputeEnvironment", kind: awsid.ComputeEnvironment, nameProperty: "ComputeEnvironmentName", arnAttribute: "ComputeEnvironmentArn", builtIn: builtin.Pool,
 		describe: describeEnvironment, create: createEnvironment, checkUpdate: checkSame("type"), update: updateEnvironment, remove: disableAndRemove("ComputeEnvironment", "computeEnvironment"),
 	},
 	{
-		shape: "JobQueue", kind: awsid.JobQueue, nameProperty: "JobQueueName", arnAttribute: "JobQueueArn", builtIn: "default",
+		shape: "JobQueue", kind: awsid.JobQueue, nameProperty: "JobQueueName", arnAttribute: "JobQueueArn", builtIn: builtin.Queue,
 		describe: describeQueue, create: createBy("CreateJobQueue"), checkUpdate: checkQueueUpdate, update: updateQueue, remove: disableAndRemove("JobQueue", "jobQueue"),
 	},
 	{shape: "JobDefinition", kind: awsid.JobDefinition, nameProperty: "JobDefinitionName", arnAttribute: "JobDefinitionArn"},

@@ -3,6 +3,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -84,7 +86,7 @@ func (l *LocalImages) Images(ctx context.Context) (*volleyv1.ListImagesResponse,
 
 // PullImage begins a pull that lasts until Close at most. Images shows how it goes.
 func (l *LocalImages) PullImage(ctx context.Context, req *volleyv1.PullImageRequest) (nodeIDs []string, err error) {
-	if req.GetPool() != "" || imagespec.Variant(req.GetImage(), runtime.GOOS+"/"+runtime.GOARCH) == nil {
+	if cmp.Or(req.GetPool(), builtin.Pool) != builtin.Pool || imagespec.Variant(req.GetImage(), runtime.GOOS+"/"+runtime.GOARCH) == nil {
 		return nil, nil
 	}
 	l.pulls.Go(func() {

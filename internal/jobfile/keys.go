@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -30,7 +31,7 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
-		key: "queue", typ: "word", def: "default", doc: "Queue that the job waits in.", example: "queue: gpu",
+		key: "queue", typ: "word", def: builtin.Queue, doc: "Queue that the job waits in.", example: "queue: gpu",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.Queue = d.name(n, path) },
 	},
 	{

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -278,7 +279,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 		"VOLLEY_SIZE="+size,
 		"VOLLEY_NODE="+cfg.Name,
 		workerVariable+"="+identity,
-		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), "default"),
+		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), builtin.Queue),
 		"AWS_EXECUTION_ENV=VOLLEY")
 	if !p.inImage { // see Image.submitDir
 		p.baseEnv = append(p.baseEnv, submitDirVariable+"="+spec.GetSubmitDir())

@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -159,7 +160,7 @@ func (r *Rank) addSlurmVariables(add func(name, value string)) {
 	set(r.JobID, "SLURM_JOB_ID", "SLURM_JOBID")
 	set("0", "SLURM_STEP_ID", "SLURM_STEPID")
 	set(r.Spec.GetName(), "SLURM_JOB_NAME")
-	set(cmp.Or(r.Spec.GetQueue(), "default"), "SLURM_JOB_PARTITION")
+	set(cmp.Or(r.Spec.GetQueue(), builtin.Queue), "SLURM_JOB_PARTITION")
 	set(r.Spec.GetSubmitDir(), "SLURM_SUBMIT_DIR")
 	set(number(r.Attempt-1), "SLURM_RESTART_COUNT")
 	set(number(r.WorldSize()), "SLURM_NTASKS", "SLURM_NPROCS", "SLURM_STEP_NUM_TASKS")
