@@ -22,7 +22,6 @@ import (
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/awsstack"
 	"github.com/volley-batch/volley/internal/cloudformation"
-	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/render"
 )
 
@@ -66,6 +65,7 @@ DeletionPolicy: Retain. It needs the role operator.
 	f.BoolVar(&o.stack.DryRun, "dry-run", false, "only check the template, and show what would change")
 	f.BoolVar(&o.stack.TerminateJobs, "terminate-jobs", false, "delete a queue even if that ends unfinished jobs")
 	f.BoolVar(&o.stack.ResetValues, "reset-values", false, "forget the values of earlier applies")
+	f.BoolVar(&o.stack.RevealSecrets, "reveal-secrets", false, "store secrets (NoEcho) in resources and exports, where every user can read them")
 	o.deploy.register(f, &o.stack.Name)
 	return c
 }
@@ -77,7 +77,8 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	}
 	o.parameters = append(overrides, o.parameters...)
 	if len(args) > 1 {
-		return usagef("give one TEMPLATE, not also %.80q; each parameter needs its own --parameter", args[1])
+		name, _, _ := strings.Cut(args[1], "=") // the value may be secret
+		return usagef("give one TEMPLATE, not also %.80q; each parameter needs its own --parameter", name)
 	}
 	if len(args) == 0 && (!o.delete || o.stack.Name == "") {
 		return usagef("give a TEMPLATE, or --delete with --stack NAME")
@@ -133,7 +134,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 // checkMayApply refuses a dry run too, which is to fail wherever the apply would.
 func checkMayApply(ctx context.Context, s *session) error {
 	me, err := certifiedUser(ctx, s)
-	if err != nil || me == nil || pki.Role(me.GetRole()).Rank() >= pki.Operator.Rank() {
+	if err != nil || me == nil || isOperator(me) {
 		return err
 	}
 	return refusedf("only operators may apply or delete a stack, since it changes what all users share, and %s has the role %s: ask an operator to run this. "+
@@ -229,7 +230,7 @@ var leftOutNotes = map[string]string{
 	"AWS::Events::Rule":           "no job is submitted by it, and no event is delivered",
 	"AWS::Scheduler::Schedule":    "no job is submitted by it",
 	"AWS::CloudFormation::Stack":  "apply its template separately",
-	"AWS::SecretsManager::Secret": "store its value under its name, with `volley aws set --secret`",
+	"AWS::SecretsManager::Secret": "store its value under its name, with `volley aws set --value-from`",
 }
 
 // maxPropertiesShown keeps the line of an update readable.

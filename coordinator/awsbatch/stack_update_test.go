@@ -104,6 +104,7 @@ func TestStackRemembersValues(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	s := newStack(h, "s")
+	s.RevealSecrets = true
 	text := strings.NewReplacer(
 		"Resources:\n", "  Key: {Type: String, NoEcho: true, Default: none}\nResources:\n  Topic: {Type: AWS::SNS::Topic}\n",
 		`["true"]`, `[echo, !ImportValue bucket, !Ref Topic, !Ref Key, "{{resolve:ssm-secure:pin}}"]`,

@@ -18,6 +18,8 @@ type object = map[string]any
 // converter turns the evaluated properties of one resource into a request.
 type converter struct {
 	template *cloudformation.Template
+	// revealSecrets is [Stack.RevealSecrets]. Without it a secret counts as missing.
+	revealSecrets bool
 	// missing has the values that the request cannot do without.
 	missing []missingValue
 	// dropped has the names of optional properties that lack a value.
@@ -31,11 +33,13 @@ type converter struct {
 type missingValue struct {
 	cloudformation.Missing
 	path string
+	// secret is set for one that is given, and must not be stored. Only its line is known.
+	secret bool
 }
 
 func (c *converter) noteMissing(path string, v *cloudformation.Value) {
 	for _, m := range v.Missing {
-		c.missing = append(c.missing, missingValue{m, path})
+		c.missing = append(c.missing, missingValue{Missing: m, path: path})
 	}
 }
 
@@ -54,6 +58,9 @@ func (c *converter) convert(path, kind string, v *cloudformation.Value) (any, er
 		return nil, nil
 	case v.Kind != want:
 		return nil, c.template.Errorf(v.Line, "%s must be %s, not %s", path, want, v.Kind)
+	case v.Secret && !c.revealSecrets:
+		c.missing = append(c.missing, missingValue{Missing: cloudformation.Missing{Line: v.Line}, path: path, secret: true})
+		return nil, nil
 	case isList:
 		return c.convertList(path, element, v)
 	case kind == "map":
@@ -70,16 +77,16 @@ func (c *converter) convertScalar(path, kind string, v *cloudformation.Value) (a
 		if text := strings.ToLower(v.Text); text == "true" || text == "false" {
 			return text == "true", nil
 		}
-		return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be true or false", path, v.Text)
+		return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be true or false", path, v.ShownText())
 	case "int", "number":
 		n, err := strconv.ParseFloat(strings.TrimSpace(v.Text), 64)
 		switch {
 		case err != nil || math.IsNaN(n) || math.Abs(n) > 1<<53:
-			return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be a number", path, v.Text)
+			return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be a number", path, v.ShownText())
 		case kind == "number":
 			return n, nil
 		case n != math.Trunc(n):
-			return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be a whole number", path, v.Text)
+			return nil, c.template.Errorf(v.Line, "%s is %.40q: it must be a whole number", path, v.ShownText())
 		}
 		return int64(n), nil
 	}
@@ -184,7 +191,7 @@ func tagsAsMap(list *cloudformation.Value) *cloudformation.Value {
 	tags := &cloudformation.Value{Kind: cloudformation.Map, Line: list.Line}
 	for _, item := range list.Items {
 		key, value := item.Get("Key"), item.Get("Value")
-		if key == nil || key.Kind != cloudformation.Scalar || value == nil {
+		if key == nil || key.Kind != cloudformation.Scalar || key.Secret || value == nil {
 			return list
 		}
 		tags.Members = append(tags.Members, cloudformation.Member{Key: key.Text, Line: key.Line, Value: value})

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/awsid"
 )
@@ -105,8 +106,10 @@ func describeDifferences(found []difference, tags bool) []string {
 	for _, d := range found {
 		members := strings.Split(d.path, ".")
 		for i, member := range members {
-			members[i] = strings.ToUpper(member[:1]) + member[1:]
-			if slices.Contains([]string{"parameters", "tags", "options"}, member) {
+			if member != "" && member[0] < utf8.RuneSelf {
+				members[i] = strings.ToUpper(member[:1]) + member[1:]
+			}
+			if slices.Contains([]string{"parameters", "tags", "capacityTags", "options", "labels", "annotations"}, member) {
 				break // The keys are the user's.
 			}
 		}

@@ -4,7 +4,7 @@
 // calls of the AWS Batch API. Other resources are left out and listed.
 //
 // A stack owns resources by type and name. What it owns is stored with the coordinator, in an AwsRecord, with
-// the values and outputs of its last apply. That has no secrets, unless the template exports one.
+// the values and outputs of its last apply. Neither that nor a resource gets a secret, except with [Stack.RevealSecrets].
 //
 // [Stack.Apply] takes a lock, and first rehearses all its calls on a connection that writes nothing, so that whatever
 // would be refused stops it before its first change. There is no rollback: each resource is recorded before it is

@@ -21,9 +21,10 @@ type reconciler struct {
 	api     batchAPI
 	records volleyv1.AwsServiceClient
 	name    string
-	adopt   bool
-	jobs    *jobGuard
-	record  *record
+	// adopt and revealSecrets are as in [Stack].
+	adopt, revealSecrets bool
+	jobs                 *jobGuard
+	record               *record
 	// saved is the JSON that the coordinator has; empty: none.
 	saved      string
 	others     map[string]*record

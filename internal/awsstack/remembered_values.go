@@ -12,9 +12,6 @@ import (
 	"github.com/volley-batch/volley/internal/cloudformation"
 )
 
-// Hidden stands for a secret, as in CloudFormation.
-const Hidden = "****"
-
 // rememberedValues are the inputs of a stack's last apply.
 type rememberedValues struct {
 	// Parameters includes those that had their default, and none with NoEcho.
@@ -32,11 +29,6 @@ type ValueNote struct {
 	Kind, Name string
 	// Was and Is are nil for no value. For one that is kept they are equal.
 	Was, Is *string
-}
-
-// isSecretImport reports whether name is that of a dynamic reference to a secret.
-func isSecretImport(name string) bool {
-	return strings.HasPrefix(name, "secretsmanager:") || strings.HasPrefix(name, "ssm-secure:")
 }
 
 // completeValues adds to given what the last apply had, as `aws cloudformation deploy` does, and returns what to remember.
@@ -68,7 +60,7 @@ func completeValues(t *cloudformation.Template, given Values, last rememberedVal
 	maps.Copy(all.Imports, last.Imports)
 	maps.Copy(all.Imports, given.Imports)
 	next.Imports = maps.Clone(all.Imports)
-	maps.DeleteFunc(next.Imports, func(name, _ string) bool { return isSecretImport(name) })
+	maps.DeleteFunc(next.Imports, func(name, _ string) bool { return cloudformation.IsSecretImport(name) })
 	for name, value := range last.Attributes {
 		if id, _, _ := strings.Cut(name, "."); t.Resource(id) != nil || t.HasMacros() {
 			all.Attributes[name] = value
@@ -77,21 +69,6 @@ func completeValues(t *cloudformation.Template, given Values, last rememberedVal
 	maps.Copy(all.Attributes, given.Attributes)
 	next.Attributes = all.Attributes
 	return all, next, err
-}
-
-// hideSecrets returns Hidden if text has one of the secrets among all, of which remembered has the rest.
-func hideSecrets(text string, all Values, remembered rememberedValues) string {
-	for name, value := range all.Parameters {
-		if slices.Contains(remembered.NoEcho, name) && value != "" && strings.Contains(text, value) {
-			return Hidden
-		}
-	}
-	for name, value := range all.Imports {
-		if isSecretImport(name) && value != "" && strings.Contains(text, value) {
-			return Hidden
-		}
-	}
-	return text
 }
 
 // noteValues lists what has changed from last to next, and what is neither given nor the template's default.

@@ -34,6 +34,8 @@ type Stack struct {
 	Adopt bool
 	// TerminateJobs lets it delete a queue that has unfinished jobs.
 	TerminateJobs bool
+	// RevealSecrets lets a secret into resources and exports, which are stored in clear and which everybody may read.
+	RevealSecrets bool
 	// ResetValues forgets the values and the region of earlier applies.
 	ResetValues bool
 
@@ -215,7 +217,7 @@ func (s Stack) open(ctx context.Context, name string, conn grpc.ClientConnInterf
 		return nil, err
 	}
 	r := &reconciler{
-		records: api, name: name, adopt: s.Adopt, startError: s.StartError,
+		records: api, name: name, adopt: s.Adopt, revealSecrets: s.RevealSecrets, startError: s.StartError,
 		record: cmp.Or(records[name], &record{}), others: records, report: &Report{Stack: name, Existed: records[name] != nil},
 	}
 	if records[name] != nil {
@@ -258,6 +260,9 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	if err != nil {
 		return err
 	}
+	if err := cloudformation.CheckRules(e); err != nil {
+		return err
+	}
 	order, err := dependencyOrder(t, e)
 	if err != nil {
 		return err
@@ -269,7 +274,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	var applied []*wanted
 	var missing []missingValue
 	for _, resource := range order {
-		w, err := evaluateResource(t, e, r.name, resource)
+		w, err := evaluateResource(t, e, r.name, r.revealSecrets, resource)
 		if err != nil {
 			return err
 		}
@@ -293,7 +298,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	if len(missing) > 0 {
 		return missingError(t, missing)
 	}
-	if err := noteOutputs(r, t, e, values); err != nil {
+	if err := noteOutputs(r, t, e); err != nil {
 		return err
 	}
 	r.report.LeftOut = left
@@ -306,7 +311,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 }
 
 // noteOutputs puts the outputs into the report and the record, and the exports into the record.
-func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Evaluator, values Values) error {
+func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Evaluator) error {
 	outputs, err := e.Outputs()
 	if err != nil {
 		return err
@@ -315,12 +320,16 @@ func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Ev
 	r.record.Outputs = map[string]string{}
 	for _, o := range outputs {
 		known := o.Value.Kind == cloudformation.Scalar
-		shown := hideSecrets(o.Value.Text, values, r.record.Values)
+		shown := o.Value.ShownText()
 		r.report.Outputs = append(r.report.Outputs, Output{Name: o.Name, Value: shown, Unknown: !known})
 		if known {
 			r.record.Outputs[o.Name] = shown
 		}
 		if !known || o.Export.Kind != cloudformation.Scalar {
+			continue
+		}
+		if (o.Value.Secret || o.Export.Secret) && !r.revealSecrets {
+			r.report.Warnings = append(r.report.Warnings, t.Errorf(o.Export.Line, "the output %.200s is not exported, because it has a secret: %s", o.Name, revealAdvice).Error())
 			continue
 		}
 		for name, other := range r.others {
@@ -332,6 +341,8 @@ func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Ev
 	}
 	return r.setExports(exports)
 }
+
+const revealAdvice = "pass --reveal-secrets if every user of the cluster may read it"
 
 // maxMissingShown keeps the error readable.
 const maxMissingShown = 30
@@ -352,8 +363,12 @@ func missingError(t *cloudformation.Template, missing []missingValue) error {
 		case cloudformation.FromAWS:
 			advice = "needs " + m.Name + ", which has no value here: write the value into the template"
 		}
-		if !seen[advice] && len(lines) < maxMissingShown {
-			seen[advice], lines = true, append(lines, t.Errorf(m.Line, "%.300s %.500s", m.path, advice))
+		key := advice
+		if m.secret {
+			key, advice = m.path, "would store a secret in clear: give it to jobs with Secrets and `volley aws set --value-from`, or "+revealAdvice
+		}
+		if !seen[key] && len(lines) < maxMissingShown {
+			seen[key], lines = true, append(lines, t.Errorf(m.Line, "%.300s %.500s", m.path, advice))
 		}
 	}
 	return errors.Join(lines...)

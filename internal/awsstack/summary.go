@@ -10,13 +10,14 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/volley-batch/volley/internal/cloudformation"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Summary is a stack as its last apply has left it.
 type Summary struct {
 	Name, Source, Region string
-	// Values has [Hidden] for a parameter with NoEcho.
+	// Values has [cloudformation.Hidden] for a parameter with NoEcho.
 	Values
 	// Resources are in the order of their creation.
 	Resources []Resource
@@ -39,7 +40,7 @@ func List(ctx context.Context, conn grpc.ClientConnInterface) ([]Summary, error)
 		s := Summary{Name: name, Source: r.Source, Region: r.Region, Outputs: r.Outputs, Values: Values{map[string]string{}, r.Values.Imports, r.Values.Attributes}}
 		maps.Copy(s.Parameters, r.Values.Parameters)
 		for _, secret := range r.Values.NoEcho {
-			s.Parameters[secret] = Hidden
+			s.Parameters[secret] = cloudformation.Hidden
 		}
 		for _, o := range r.Resources {
 			resource := Resource{o.ID, o.Type, o.Name}

@@ -35,9 +35,9 @@ type wanted struct {
 }
 
 // evaluateResource needs the attributes of the resources that r refers to.
-func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, stack string, r *cloudformation.Resource) (*wanted, error) {
+func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, stack string, revealSecrets bool, r *cloudformation.Resource) (*wanted, error) {
 	w := &wanted{Resource: r, kind: resourceTypes[typeRank(r.Type)], request: object{}}
-	c := &converter{template: t, affectsJobs: w.kind.kind == awsid.JobDefinition}
+	c := &converter{template: t, revealSecrets: revealSecrets, affectsJobs: w.kind.kind == awsid.JobDefinition}
 	condition, err := e.Condition(r.Body)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func evaluateRetain(c *converter, e *cloudformation.Evaluator, r *cloudformation
 	}
 	c.noteMissing(r.ID+"."+attribute, policy)
 	if policy.Kind != cloudformation.None && policy.Kind != cloudformation.Unknown && !slices.Contains([]string{"Delete", "Retain", "RetainExceptOnCreate"}, policy.Text) {
-		return false, c.template.Errorf(policy.Line, "%s.%s is %.40q: it must be Delete or Retain", r.ID, attribute, policy.Text)
+		return false, c.template.Errorf(policy.Line, "%s.%s is %.40q: it must be Delete or Retain", r.ID, attribute, policy.ShownText())
 	}
 	return strings.HasPrefix(policy.Text, "Retain"), nil
 }

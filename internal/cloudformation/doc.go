@@ -7,7 +7,10 @@
 // a [Value] of kind [Unknown] that lists what is [Missing], and the caller decides whether that matters.
 //
 // As in CloudFormation, every scalar is text until a property gives it a type. The constraints of a parameter
-// are checked if it is given; Rules are not, since they mostly ask about resources of AWS. Macros are not run.
+// are checked if it is given, and Rules by [CheckRules]. Macros are not run.
+//
+// Whatever a function makes of a parameter with NoEcho is a [Value.Secret], and no error quotes it. A choice that depends
+// on a secret, by Fn::If or Fn::FindInMap, is none.
 //
 // Size, nesting and the work of an [Evaluator] are bounded, whatever aliases and functions a template has.
 // Errors are of type [*Error]. A [Template] is safe for concurrent use; an Evaluator is not.

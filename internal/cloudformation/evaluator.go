@@ -150,7 +150,7 @@ func (e *Evaluator) References(r *Resource) ([]*Resource, error) {
 	var found []*Resource
 	if dependsOn := r.Body.Get("DependsOn"); dependsOn != nil {
 		for _, name := range append([]*Value{dependsOn}, dependsOn.Items...) {
-			if err := e.spend(dependsOn.Line, valueCost); err != nil {
+			if err := e.countWork(dependsOn.Line, valueCost); err != nil {
 				return nil, e.template.withFile(err)
 			}
 			if other := e.template.resources[name.Text]; other != nil {
@@ -176,14 +176,14 @@ func (e *Evaluator) findReferences(v *Value, depth int, found func(name string))
 	if depth > maxDepth {
 		return tooDeep(v.Line)
 	}
-	if err := e.spend(v.Line, valueCost+len(v.Text)); err != nil {
+	if err := e.countWork(v.Line, valueCost+len(v.Text)); err != nil {
 		return err
 	}
 	children := slices.Clip(v.Items)
 	for _, m := range v.Members {
 		children = append(children, m.Value)
 	}
-	if function, argument := call(v); function != "" {
+	if function, argument := functionCallOf(v); function != "" {
 		first, rest := argument, argument.Items
 		if len(rest) > 0 {
 			first, rest = rest[0], rest[1:]
@@ -216,7 +216,8 @@ func (e *Evaluator) findReferences(v *Value, depth int, found func(name string))
 	return nil
 }
 
-func (e *Evaluator) spend(line, work int) error {
+// countWork fails once the evaluator has done more than maxWork.
+func (e *Evaluator) countWork(line, work int) error {
 	if e.work += work; e.work > maxWork {
 		return errorAt(line, "the template expands to more than %d MiB", maxWork>>20)
 	}
@@ -226,7 +227,7 @@ func (e *Evaluator) spend(line, work int) error {
 func (e *Evaluator) eval(v *Value) (result *Value, err error) {
 	if e.depth++; e.depth > maxDepth {
 		err = errorAt(v.Line, "this value refers to itself, or is nested more than %d levels deep", maxDepth)
-	} else if function, argument := call(v); function != "" {
+	} else if function, argument := functionCallOf(v); function != "" {
 		result, err = e.evalFunction(function, v.Line, argument)
 	} else {
 		result, err = e.evalData(v)
@@ -235,7 +236,7 @@ func (e *Evaluator) eval(v *Value) (result *Value, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return result, e.spend(v.Line, valueCost*(1+len(result.Items)+len(result.Missing))+len(result.Text))
+	return result, e.countWork(v.Line, valueCost*(1+len(result.Items)+len(result.Missing))+len(result.Text))
 }
 
 func (e *Evaluator) evalData(v *Value) (*Value, error) {
@@ -255,7 +256,7 @@ func (e *Evaluator) evalData(v *Value) (*Value, error) {
 	for _, m := range v.Members {
 		value, err := e.eval(m.Value)
 		if err == nil {
-			err = e.spend(m.Line, len(m.Key))
+			err = e.countWork(m.Line, len(m.Key))
 		}
 		if err != nil {
 			return nil, err
@@ -291,7 +292,9 @@ func (e *Evaluator) evalFunction(function string, line int, argument *Value) (*V
 		return e.evalSingle(line, argument, evalLength)
 	case "Fn::ToJsonString":
 		return e.evalSingle(line, argument, evalToJSONString)
-	case "Fn::GetAZs", "Fn::Cidr", "Fn::Transform":
+	case "Fn::Contains", "Fn::EachMemberEquals", "Fn::EachMemberIn":
+		return e.evalSingle(line, argument, func(line int, arguments *Value) (*Value, error) { return evalMembership(function, line, arguments) })
+	case "Fn::GetAZs", "Fn::Cidr", "Fn::Transform", "Fn::RefAll", "Fn::ValueOf", "Fn::ValueOfAll":
 		return unknown(line, FromAWS, function), nil
 	}
 	return nil, errorAt(line, "%.80q is not a function of CloudFormation", function)
@@ -335,7 +338,7 @@ func (e *Evaluator) evalText(function string, v *Value) (*Value, error) {
 func (e *Evaluator) evalLookup(function string, line int, argument *Value) (*Value, error) {
 	name, err := e.eval(argument)
 	if err == nil && function == "Fn::GetAtt" && name.Kind == List {
-		name, err = joinTexts(function, line, ".", name.Items)
+		name, err = joinTexts(function, line, scalar(line, "."), name.Items)
 	}
 	if err == nil {
 		err = checkKind(function, Scalar, name)
@@ -344,19 +347,24 @@ func (e *Evaluator) evalLookup(function string, line int, argument *Value) (*Val
 	case err != nil || name.Kind == Unknown:
 		return name, err
 	case function == "Fn::ImportValue":
-		return e.lookUpImport(line, name.Text), nil
+		return e.lookUpImport(scalar(line, name.Text).secretIf(name.Secret)), nil
 	case function == "Fn::GetAtt" && !strings.Contains(name.Text, "."):
 		return nil, errorAt(line, "Fn::GetAtt takes RESOURCE.ATTRIBUTE, not %.80q", name.Text)
 	}
 	return e.lookUp(line, name.Text)
 }
 
-func (e *Evaluator) lookUpImport(line int, name string) *Value {
-	if value, ok := e.in.Imports[name]; ok {
-		e.imported[name] = true
-		return scalar(line, value)
+func (e *Evaluator) lookUpImport(name *Value) *Value {
+	if value, ok := e.in.Imports[name.Text]; ok {
+		e.imported[name.Text] = true
+		return scalar(name.Line, value).secretIf(IsSecretImport(name.Text))
 	}
-	return unknown(line, FromImport, name)
+	return unknown(name.Line, FromImport, name.ShownText())
+}
+
+// IsSecretImport reports whether a key of [Inputs.Imports] is that of a dynamic reference to a secret.
+func IsSecretImport(name string) bool {
+	return strings.HasPrefix(name, "secretsmanager:") || strings.HasPrefix(name, "ssm-secure:")
 }
 
 // lookUp returns a parameter, a pseudo parameter, a resource, or ID.ATTRIBUTE.
@@ -378,7 +386,7 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 		}
 		return nil, errorAt(line, "the template has no parameter or resource %.80q", id)
 	}
-	if err := e.spend(line, len(r.Body.Members)); err != nil {
+	if err := e.countWork(line, len(r.Body.Members)); err != nil {
 		return nil, err
 	}
 	if r.Type == secretType && name == id+".Id" {
@@ -391,7 +399,7 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 		value, err := e.eval(r.Body.Get("Properties").Get(property))
 		if err == nil && r.Type == secretType && value.Kind == Scalar {
 			// AWS appends six random characters, which templates and the coordinator cut off.
-			value = scalar(line, e.serviceARN("secretsmanager", "secret:"+value.Text+"-volley"))
+			value = scalar(line, e.serviceARN("secretsmanager", "secret:"+value.Text+"-volley")).secretIf(value.Secret)
 		}
 		if err != nil || value.Kind != None {
 			return value, err
@@ -444,9 +452,9 @@ func (e *Evaluator) parameterValue(line int, name string, parameter *Value) (*Va
 		}
 	}
 	if isList(parameter) {
-		return listOfTexts(line, splitList(parameter, text)), e.spend(line, len(text))
+		return listOfTexts(line, splitList(parameter, text)).secretIf(isNoEcho(parameter)), e.countWork(line, len(text))
 	}
-	return scalar(line, text), nil
+	return scalar(line, text).secretIf(isNoEcho(parameter)), nil
 }
 
 func (e *Evaluator) evalSub(line int, argument *Value) (*Value, error) {
@@ -466,7 +474,7 @@ func (e *Evaluator) evalSub(line int, argument *Value) (*Value, error) {
 	}
 	var parts []*Value
 	for i, part := range splitSub(text.Text) {
-		value := scalar(line, part)
+		value := scalar(line, part).secretIf(text.Secret)
 		if own := variables[part]; i%2 == 1 && own != nil {
 			value, err = e.eval(own)
 		} else if i%2 == 1 {
@@ -482,10 +490,10 @@ func (e *Evaluator) evalSub(line int, argument *Value) (*Value, error) {
 			parts = append(parts, value)
 		}
 	}
-	if err := e.spend(line, valueCost*(len(parts)+len(variables))); err != nil {
+	if err := e.countWork(line, valueCost*(len(parts)+len(variables))); err != nil {
 		return nil, err
 	}
-	return joinTexts("Fn::Sub", line, "", parts)
+	return joinTexts("Fn::Sub", line, &Value{}, parts)
 }
 
 func (e *Evaluator) evalFindInMap(line int, argument *Value) (*Value, error) {
@@ -508,7 +516,7 @@ func (e *Evaluator) evalFindInMap(line int, argument *Value) (*Value, error) {
 		if place != nil {
 			members = place.Members
 		}
-		if err := e.spend(line, len(members)); err != nil {
+		if err := e.countWork(line, len(members)); err != nil {
 			return nil, err
 		}
 		next := place.Get(key.Text)
@@ -517,16 +525,16 @@ func (e *Evaluator) evalFindInMap(line int, argument *Value) (*Value, error) {
 		}
 		switch {
 		case next != nil:
-			place, path = next, path+"."+key.Text
+			place, path = next, path+"."+key.ShownText()
 		case place.Get("Fn::Transform") != nil:
 			return unknown(line, FromAWS, "Fn::Transform"), nil
 		case fallback != nil:
 			return e.eval(fallback)
 		case key.Text == e.in.Region:
 			// Tables of machine images by region are common, and nothing here needs them.
-			return unknown(line, FromAWS, path+"."+key.Text), nil
+			return unknown(line, FromAWS, path+"."+key.ShownText()), nil
 		default:
-			return nil, errorAt(line, "Fn::FindInMap: %.200q has no key %.80q", path, key.Text)
+			return nil, errorAt(line, "Fn::FindInMap: %.200q has no key %.80q", path, key.ShownText())
 		}
 	}
 	return e.eval(place)
@@ -536,7 +544,11 @@ func (e *Evaluator) evalIf(line int, argument *Value) (*Value, error) {
 	if err := checkArguments("Fn::If", line, argument, 3); err != nil {
 		return nil, err
 	}
-	condition, err := e.namedCondition(argument.Items[0])
+	evalCondition := e.namedCondition
+	if argument.Items[0].Kind == Map { // a rule has no names for conditions
+		evalCondition = e.evalCondition
+	}
+	condition, err := evalCondition(argument.Items[0])
 	if err != nil || condition.Kind == Unknown {
 		return condition, err
 	}
@@ -587,7 +599,7 @@ func (e *Evaluator) evalCondition(v *Value) (result *Value, err error) {
 	if result.Kind != Unknown && result.Text != "true" && result.Text != "false" {
 		return nil, errorAt(v.Line, "this is not a condition: use Fn::Equals, Fn::Not, Fn::And, Fn::Or or Condition")
 	}
-	return result, e.spend(v.Line, valueCost)
+	return result, e.countWork(v.Line, valueCost)
 }
 
 func (e *Evaluator) evalLogic(function string, line int, argument *Value) (*Value, error) {
@@ -629,13 +641,13 @@ func (e *Evaluator) resolveDynamic(v *Value) (*Value, error) {
 			before, rest, opened := strings.Cut(text, opening)
 			name, after, closed := strings.Cut(rest, "}}")
 			if !opened || !closed {
-				result, err := joinTexts(opening, v.Line, "", append(parts, scalar(v.Line, text)))
+				result, err := joinTexts(opening, v.Line, &Value{}, append(parts, scalar(v.Line, text).secretIf(v.Secret)))
 				if err != nil {
 					return nil, err
 				}
-				return result, e.spend(v.Line, len(result.Text))
+				return result, e.countWork(v.Line, len(result.Text))
 			}
-			parts, text = append(parts, scalar(v.Line, before), e.lookUpImport(v.Line, name)), after
+			parts, text = append(parts, scalar(v.Line, before).secretIf(v.Secret), e.lookUpImport(scalar(v.Line, name).secretIf(v.Secret))), after
 		}
 	}
 	result := *v

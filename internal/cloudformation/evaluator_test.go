@@ -22,7 +22,7 @@ func format(v *Value) string {
 	for _, m := range v.Missing {
 		parts = append(parts, "?"+[]string{"parameter", "import", "attribute", "aws"}[m.Source]+":"+m.Name)
 	}
-	return fmt.Sprintf([]string{"none%s", v.Text + "%s", "[%s]", "{%s}", "%s"}[v.Kind], strings.Join(parts, " "))
+	return fmt.Sprintf([]string{"none%s", v.ShownText() + "%s", "[%s]", "{%s}", "%s"}[v.Kind], strings.Join(parts, " "))
 }
 
 // evaluateTest returns the properties of the resource Test, or the error.
@@ -154,6 +154,7 @@ func TestConstraintsOfTexts(t *testing.T) {
 	for _, c := range [][3]string{
 		{`Type: String, AllowedPattern: "a|b+"`, "bb", "bb"},
 		{`Type: String, AllowedPattern: "a|b+"`, "ab", `t.yaml:1: parameter P: "ab" does not match AllowedPattern, a|b+`},
+		{`Type: String, MinLength: 2, NoEcho: "True"`, "b", `t.yaml:1: parameter P: its value is shorter than MinLength, 2`},
 		{`Type: String, AllowedPattern: "a", NoEcho: true`, "b", `t.yaml:1: parameter P: its value does not match AllowedPattern, a`},
 		{`Type: String, AllowedPattern: "(?!x).*"`, "x", "x"},
 		{`Type: CommaDelimitedList, AllowedPattern: "[a-c]"`, "a, c", "[a c]"},
@@ -164,6 +165,27 @@ func TestConstraintsOfTexts(t *testing.T) {
 	} {
 		if got := evaluateTest("Parameters: {P: {"+c[0]+"}}\nResources: {Test: {Type: T, Properties: !Ref P}}", map[string]string{"P": c[1]}); got != c[2] {
 			t.Errorf("%s with %s\n got %s\nwant %s", c[0], c[1], got, c[2])
+		}
+	}
+}
+
+func TestSecretsStayHidden(t *testing.T) {
+	t.Parallel()
+	const head = `Parameters: {Key: {Type: String, NoEcho: "True"}, Keys: {Type: CommaDelimitedList, NoEcho: true, Default: "k,l"}, Empty: {Type: String, NoEcho: true, Default: ""}}
+Mappings: {Map: {a: {b: c}}}
+Conditions: {HasKey: !Not [!Equals [!Ref Key, ""]]}
+Resources: {Test: {Type: Test, Properties: `
+	for _, c := range [][2]string{
+		{`[!Ref Key, !Ref Keys, !Sub "<${Empty}>", a-b]`, `[**** [**** ****] <> a-b]`},
+		{`[!Base64 {Ref: Key}, !Split ["-", !Ref Key], !Join [!Ref Key, [x, y]], !Join ["", !Ref Keys], !ToJsonString {k: [!Ref Key]}]`, `[**** [**** ****] **** **** ****]`},
+		{`[!Sub "${Key}", !Sub ["${k}", {k: !Ref Key}], {Fn::Sub: !Ref Key}, !Sub "${Key}{{resolve:ssm:/key}}"]`, `[**** **** **** ****]`},
+		{`[!If [HasKey, given, no], !Select [0, [plain, !Ref Key]], !Select [1, [plain, !Ref Key]], !Length {Ref: Keys}]`, `[given plain **** 2]`},
+		{`{Fn::ImportValue: !Ref Key}`, `?import:****`},
+		{`!FindInMap [Map, !Ref Key, b]`, `t.yaml:4: Fn::FindInMap: "Mappings.Map" has no key "****"`},
+		{`!Select [!Ref Key, [a]]`, `t.yaml:4: Fn::Select: a list of 1 values has no index "****"`},
+	} {
+		if got := evaluateTest(head+c[0]+"}}", map[string]string{"Key": "a-b"}); got != c[1] {
+			t.Errorf("%s:\n got %s\nwant %s", c[0], got, c[1])
 		}
 	}
 }

@@ -53,7 +53,7 @@ func unknownOf(line int, values ...*Value) *Value {
 // maxMissing bounds what one value lists, since a condition is copied to each of its uses.
 const maxMissing = 20
 
-func joinTexts(function string, line int, separator string, parts []*Value) (*Value, error) {
+func joinTexts(function string, line int, separator *Value, parts []*Value) (*Value, error) {
 	if err := checkKind(function, Scalar, parts...); err != nil {
 		return nil, err
 	}
@@ -63,11 +63,11 @@ func joinTexts(function string, line int, separator string, parts []*Value) (*Va
 	texts, size := make([]string, len(parts)), 0
 	for i, part := range parts {
 		texts[i] = part.Text
-		if size += len(separator) + len(part.Text); size > MaxSize {
+		if size += len(separator.Text) + len(part.Text); size > MaxSize {
 			return nil, errorAt(line, "%s makes a text of more than %d MiB", function, MaxSize>>20)
 		}
 	}
-	return scalar(line, strings.Join(texts, separator)), nil
+	return scalar(line, strings.Join(texts, separator.Text)).secretIf(separator.Secret || slices.ContainsFunc(parts, (*Value).hasSecret)), nil
 }
 
 func evalJoin(line int, separator, list *Value) (*Value, error) {
@@ -77,7 +77,7 @@ func evalJoin(line int, separator, list *Value) (*Value, error) {
 	if separator.Kind == Unknown || list.Kind == Unknown {
 		return unknownOf(line, separator, list), nil
 	}
-	return joinTexts("Fn::Join", line, separator.Text, list.Items)
+	return joinTexts("Fn::Join", line, separator, list.Items)
 }
 
 func evalSplit(line int, separator, text *Value) (*Value, error) {
@@ -90,7 +90,7 @@ func evalSplit(line int, separator, text *Value) (*Value, error) {
 	if separator.Text == "" {
 		return nil, errorAt(line, "Fn::Split has an empty separator")
 	}
-	return listOfTexts(line, strings.Split(text.Text, separator.Text)), nil
+	return listOfTexts(line, strings.Split(text.Text, separator.Text)).secretIf(text.Secret), nil
 }
 
 func listOfTexts(line int, texts []string) *Value {
@@ -113,7 +113,7 @@ func evalSelect(line int, index, list *Value) (*Value, error) {
 	}
 	i, err := strconv.Atoi(index.Text)
 	if err != nil || i < 0 || i >= len(list.Items) {
-		return nil, errorAt(line, "Fn::Select: a list of %d values has no index %.40q", len(list.Items), index.Text)
+		return nil, errorAt(line, "Fn::Select: a list of %d values has no index %.40q", len(list.Items), index.ShownText())
 	}
 	return list.Items[i], nil
 }
@@ -122,7 +122,7 @@ func evalBase64(line int, text *Value) (*Value, error) {
 	if err := checkKind("Fn::Base64", Scalar, text); err != nil || text.Kind == Unknown {
 		return text, err
 	}
-	return scalar(line, base64.StdEncoding.EncodeToString([]byte(text.Text))), nil
+	return scalar(line, base64.StdEncoding.EncodeToString([]byte(text.Text))).secretIf(text.Secret), nil
 }
 
 func evalLength(line int, list *Value) (*Value, error) {
@@ -143,7 +143,7 @@ func evalToJSONString(line int, v *Value) (*Value, error) {
 	if writeJSON(&b, v); b.Len() > MaxSize {
 		return nil, errorAt(line, "Fn::ToJsonString makes a text of more than %d MiB", MaxSize>>20)
 	}
-	return scalar(line, b.String()), nil
+	return scalar(line, b.String()).secretIf(v.hasSecret()), nil
 }
 
 // writeJSON keeps the order of members. It stops early beyond MaxSize.

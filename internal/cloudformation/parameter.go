@@ -23,6 +23,10 @@ func isStored(parameter *Value) bool {
 	return strings.HasPrefix(textOf(parameter.Get("Type")), "AWS::SSM::Parameter::Value<")
 }
 
+func isNoEcho(parameter *Value) bool {
+	return strings.EqualFold(textOf(parameter.Get("NoEcho")), "true")
+}
+
 func isList(parameter *Value) bool {
 	kind := textOf(parameter.Get("Type"))
 	return strings.Contains(kind, "List<") || strings.Contains(kind, "CommaDelimitedList")
@@ -54,7 +58,7 @@ func checkParameter(name string, parameter *Value, text string) (string, error) 
 	elements := splitList(parameter, text)
 	for i, element := range elements {
 		shown := strconv.Quote(element)
-		if textOf(parameter.Get("NoEcho")) == "true" {
+		if isNoEcho(parameter) {
 			shown = "its value"
 		}
 		if len(allowed) > 0 && !slices.Contains(allowed, element) {

@@ -50,7 +50,7 @@ func Parse(file string, data []byte) (*Template, error) {
 	if t.root.Get("Resources") == nil {
 		return nil, t.Errorf(0, "this is not a CloudFormation template: it has no Resources")
 	}
-	for _, name := range []string{"Parameters", "Mappings", "Conditions", "Resources", "Outputs"} {
+	for _, name := range []string{"Parameters", "Mappings", "Conditions", "Rules", "Resources", "Outputs"} {
 		if v := t.root.Get(name); v != nil && v.Kind != Map && v.Kind != None {
 			return nil, t.Errorf(v.Line, "%s must be a mapping, not %s", name, v.Kind)
 		}
@@ -124,7 +124,7 @@ type DeclaredParameter struct {
 func (t *Template) DeclaredParameters() []DeclaredParameter {
 	var list []DeclaredParameter
 	for _, m := range t.section("Parameters") {
-		p := DeclaredParameter{Name: m.Key, Line: m.Line, NoEcho: strings.EqualFold(textOf(m.Value.Get("NoEcho")), "true")}
+		p := DeclaredParameter{Name: m.Key, Line: m.Line, NoEcho: isNoEcho(m.Value)}
 		if preset := m.Value.Get("Default"); preset != nil && preset.Kind == Scalar && !isStored(m.Value) {
 			p.Default = &preset.Text
 		}
@@ -148,11 +148,12 @@ var (
 			"Condition", "Connectors", "CreationPolicy", "DeletionPolicy", "DependsOn", "Description", "IgnoreGlobals", "Metadata",
 			"Properties", "Type", "UpdatePolicy", "UpdateReplacePolicy", "Version",
 		},
+		"Rules":   {"Assertions", "RuleCondition"},
 		"Outputs": {"Condition", "Description", "Export", "Value"},
 	}
 )
 
-// CheckKeys refuses a section that CloudFormation does not know, and such a key of a parameter, resource or output. To pass over
+// CheckKeys refuses a section that CloudFormation does not know, and such a key of a parameter, rule, resource or output. To pass over
 // a misspelt DeletionPolicy, or over a resource that is indented wrongly, would delete what is meant to stay.
 func (t *Template) CheckKeys() error {
 	if err := t.checkKeys("a template", t.root, sectionKeys); err != nil {

@@ -4,6 +4,7 @@ package cloudformation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -31,6 +32,8 @@ type Value struct {
 	// Line counts from 1.
 	Line int
 	Text string
+	// Secret is set for a text that was made of a parameter with NoEcho, or of a reference to a secret.
+	Secret bool
 	// bare is set for a number or a boolean that the template has without quotes.
 	bare    bool
 	Items   []*Value
@@ -56,6 +59,31 @@ func (v *Value) Get(key string) *Value {
 		}
 	}
 	return nil
+}
+
+// Hidden stands for a secret, as in CloudFormation.
+const Hidden = "****"
+
+// ShownText returns the text, or [Hidden] for a secret.
+func (v *Value) ShownText() string {
+	if v.Secret {
+		return Hidden
+	}
+	return v.Text
+}
+
+// hasSecret reports whether there is a secret anywhere in an evaluated value.
+func (v *Value) hasSecret() bool {
+	return v.Secret || slices.ContainsFunc(v.Items, (*Value).hasSecret) || slices.ContainsFunc(v.Members, func(m Member) bool { return m.Value.hasSecret() })
+}
+
+// secretIf marks a text, or the texts of a list, that a function has just made. An empty one tells nothing.
+func (v *Value) secretIf(secret bool) *Value {
+	v.Secret = secret && v.Text != ""
+	for _, item := range v.Items {
+		item.secretIf(secret)
+	}
+	return v
 }
 
 // AllMissing returns what is missing anywhere in an evaluated value.
@@ -117,8 +145,8 @@ func unknown(line int, source Source, name string) *Value {
 	return &Value{Kind: Unknown, Line: line, Missing: []Missing{{source, name, line}}}
 }
 
-// call returns the name and argument of the function that v calls, or "" if it is plain data.
-func call(v *Value) (name string, argument *Value) {
+// functionCallOf returns the name and argument of the function that v calls, or "" if it is plain data.
+func functionCallOf(v *Value) (name string, argument *Value) {
 	if len(v.Members) == 1 {
 		if m := v.Members[0]; m.Key == "Ref" || strings.HasPrefix(m.Key, "Fn::") {
 			return m.Key, m.Value
