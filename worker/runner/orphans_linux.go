@@ -37,6 +37,7 @@ func adoptOrphans() *orphans {
 	if !firstThreadFree.Load() {
 		return nil
 	}
+	DropChildSignals()
 	pid := strconv.Itoa(os.Getpid())
 	f, err := os.Open("/proc/self/task/" + pid + "/children")
 	if err != nil {

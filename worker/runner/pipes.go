@@ -128,8 +128,9 @@ func (p *pipes) awaitExit(most time.Duration) bool {
 	return p.wait(false, most)
 }
 
-// copyUntilExit copies output until the process exits or both pipes are closed.
-func (p *pipes) copyUntilExit(pid int) {
+// copyUntilExit copies output until the process exits or both pipes are closed, and reports whether it has
+// seen the exit.
+func (p *pipes) copyUntilExit(pid int) (exited bool) {
 	gather := firstGather
 	if p.busy {
 		gather = 0
@@ -139,10 +140,10 @@ func (p *pipes) copyUntilExit(pid int) {
 		case p.pidFD < 0:
 			p.wait(true, exitPollEvery)
 			if hasExited(pid) {
-				return
+				return true
 			}
 		case gather > 0 && p.awaitExit(gather), p.wait(true, -1):
-			return
+			return true
 		}
 		most := 0
 		for i := range p.streams {
@@ -156,6 +157,7 @@ func (p *pipes) copyUntilExit(pid int) {
 			gather = nextGather
 		}
 	}
+	return false
 }
 
 // copyLateOutput copies what other processes of the task write after its first one has ended. It does

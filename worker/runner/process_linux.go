@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,6 +33,15 @@ func closeOnExecAll() {
 func clearSignalMask() {
 	var none unix.Sigset_t
 	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &none, nil)
+}
+
+// DropChildSignals gives SIGCHLD its default action, so that the end of a task wakes no thread. Package signal
+// cannot: Reset leaves Go's handler in place, and Ignore would make the kernel discard exit statuses (wait(2), "NOTES").
+func DropChildSignals() {
+	const signalSetBytes = 8
+	var defaultAction [4]uint64 // struct sigaction of the kernel
+	// A failure costs only time.
+	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGCHLD), uintptr(unsafe.Pointer(&defaultAction)), 0, signalSetBytes, 0, 0)
 }
 
 // onlyZombies looks through all processes for a living one of the group. It is

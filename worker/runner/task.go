@@ -187,10 +187,10 @@ func (t *Task) Wait() Result {
 }
 
 func (t *Task) wait() Result {
-	if t.pipes != nil {
-		t.pipes.copyUntilExit(t.pid)
+	var err error
+	if t.pipes == nil || !t.pipes.copyUntilExit(t.pid) {
+		err = t.awaitExit()
 	}
-	err := t.awaitExit()
 	killed := t.awaitGroup()
 	ended := time.Now()
 	if t.slot != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -23,19 +22,10 @@ func init() {
 	}
 	s := &helperServer{conn: newHelperConn(helperFD)}
 	syscall.CloseOnExec(helperFD)
-	dropChildSignals()
+	runner.DropChildSignals()
 	// Not on the first thread: moving that into a task's cgroup of version 1 would move the helper's memory.
 	_ = onThread(s.serve) // the worker sees the connection end
 	os.Exit(0)
-}
-
-// dropChildSignals gives SIGCHLD its default action, so that the end of a task wakes no thread. Package signal
-// cannot: Reset leaves Go's handler in place, and Ignore would make the kernel discard exit statuses (wait(2), "NOTES").
-func dropChildSignals() {
-	const signalSetBytes = 8
-	var defaultAction [4]uint64 // struct sigaction of the kernel
-	// A failure costs only time.
-	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGCHLD), uintptr(unsafe.Pointer(&defaultAction)), 0, signalSetBytes, 0, 0)
 }
 
 // helperServer is the process of a helper.

@@ -38,7 +38,7 @@ type Slot struct {
 // hasBacklog reports whether tasks wait, so that the next one follows at once.
 func NewSlot(root string, number int, watcher *stage.Watcher, hasBacklog func() bool) *Slot {
 	return &Slot{
-		root: root, watcher: watcher, hasBacklog: hasBacklog,
+		root: filepath.Clean(root), watcher: watcher, hasBacklog: hasBacklog,
 		spare: spareDir{path: filepath.Join(root, sparePrefix+strconv.Itoa(number))},
 	}
 }
@@ -98,9 +98,9 @@ func (s *Slot) SwitchJob(project *stage.Project, willMake bool) {
 // Make returns a directory for an attempt of a job with size tasks. It is empty or holds the job's files.
 // Release or Abandon must follow, unless Recycle succeeds.
 func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, error) {
-	parent := filepath.Join(s.root, job)
+	parent := s.root + "/" + job // filepath.Join would clean the path again for each task
 	if size > bucketSize {
-		parent = filepath.Join(parent, bucketName(index))
+		parent += "/" + bucketName(index)
 	}
 	name := attemptName(index, attempt)
 	if size != 1 {
@@ -131,7 +131,7 @@ func (s *Slot) makeIn(parent, name string) (string, error) {
 		s.leaveParent()
 		s.parent = parent
 	}
-	dir := filepath.Join(parent, name)
+	dir := parent + "/" + name
 	// An attempt runs again after a preemption, or in parts of a fused process:
 	// it must not find what the run before has left.
 	for i := 2; i < 10000; i++ {
