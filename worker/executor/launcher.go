@@ -71,7 +71,7 @@ func (l *localLauncher) prepare(c *execution, spec *runner.Spec, out *output.Slo
 	if l.sandbox.err != nil {
 		return l.sandbox.err
 	}
-	spec.BorrowOutput, spec.Confine = true, l.sandbox.confine
+	spec.BorrowOutput, spec.Job, spec.Confine = true, c.task.Job, l.sandbox.confine
 	spec.Stdout, spec.Stderr, err = out.Begin(c.outputRef())
 	l.spec = spec
 	return err

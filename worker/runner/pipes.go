@@ -39,6 +39,7 @@ type pipes struct {
 	buf     []byte
 	// busy: the last task filled a pipe before the first read, so the next one is read at once.
 	busy bool
+	job  uint64 // the Spec.Job of the last task
 }
 
 type stream struct {
@@ -48,6 +49,21 @@ type stream struct {
 	nonblocking bool
 	file        streamFile
 	borrowed    bool // the file is the caller's
+	// spareFD is the read end of an earlier task's pipe, which is empty and has no writer; -1: none.
+	spareFD int
+}
+
+// openPipe sets readFD and writeFD. It takes the spare pipe, which is cheaper than a new one.
+func (st *stream) openPipe() (err error) {
+	if st.spareFD >= 0 {
+		if st.writeFD, err = reopenForWriting(st.spareFD); err == nil {
+			st.readFD, st.spareFD = st.spareFD, -1
+			return nil
+		}
+	}
+	closeFD(&st.spareFD)
+	st.readFD, st.writeFD, err = newPipe()
+	return err
 }
 
 // chown gives the pipes to the task's user, so that it can reopen /dev/stdout.
@@ -88,6 +104,12 @@ func (p *pipes) close() {
 		}
 	}
 	closeFD(&p.pidFD)
+}
+
+func (p *pipes) closeSpares() {
+	for i := range p.streams {
+		closeFD(&p.streams[i].spareFD)
+	}
 }
 
 func closeFD(fd *int) {
@@ -201,7 +223,11 @@ func (p *pipes) isFinished() bool {
 		}
 	}
 	for i := range p.streams {
-		closeFD(&p.streams[i].readFD)
+		st := &p.streams[i]
+		if p.job != 0 && st.spareFD < 0 {
+			st.spareFD, st.readFD = st.readFD, -1
+		}
+		closeFD(&st.readFD)
 	}
 	return true
 }

@@ -5,6 +5,8 @@ package runner
 import (
 	"os"
 	"runtime"
+	"strconv"
+	"sync"
 	"time"
 	"unsafe"
 
@@ -18,6 +20,19 @@ func newPipe() (from, to int, err error) {
 		return -1, -1, os.NewSyscallError("pipe", err)
 	}
 	return fds[0], fds[1], nil
+}
+
+// ownDescriptors is the directory /proc/self/fd, open as long as the process runs. New opens it: the thread
+// of a slot may see the /proc of an image.
+var ownDescriptors = sync.OnceValues(func() (int, error) { return unix.Open("/proc/self/fd", unix.O_PATH|unix.O_CLOEXEC, 0) })
+
+// reopenForWriting returns a new close-on-exec write end of a pipe.
+func reopenForWriting(readFD int) (int, error) {
+	dir, err := ownDescriptors()
+	if err != nil {
+		return -1, err
+	}
+	return unix.Openat(dir, strconv.Itoa(readFD), unix.O_WRONLY|unix.O_CLOEXEC, 0)
 }
 
 // requestPidFD makes the next fork store the child's pidfd in fd, or -1 on Linux before 5.2.

@@ -55,8 +55,8 @@ func TestPipes(t *testing.T) {
 			go func() {
 				s := r.NewSlot()
 				defer s.Close()
-				for range 2 { // the slot goes on with the same buffer
-					done <- s.Run(&Spec{Path: "/bin/sh", Args: []string{"sh", "-c", tt.script}, Env: os.Environ(), Dir: dir, Stdout: fds[0], Stderr: fds[1]}, nil)
+				for range 2 { // the slot goes on with the same buffer, and pipes
+					done <- s.Run(&Spec{Path: "/bin/sh", Args: []string{"sh", "-c", tt.script}, Env: os.Environ(), Dir: dir, Stdout: fds[0], Stderr: fds[1], Job: 1}, nil)
 				}
 			}()
 			for range 2 {
@@ -79,6 +79,38 @@ func TestPipes(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestWhoGetsThePipesOfTheLastTask: only a task of the same job, and only if nobody can still write to them.
+// It is not parallel: a child of another test would have them open until its exec.
+func TestWhoGetsThePipesOfTheLastTask(t *testing.T) {
+	dir := t.TempDir()
+	out, err := os.Create(filepath.Join(dir, "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	s := newRunner(t, Options{NoCgroups: true}).NewSlot()
+	defer s.Close()
+	var last []byte
+	for i, c := range []struct {
+		job        uint64
+		held, same bool // held: another process keeps its standard error open
+	}{{job: 1}, {job: 1, same: true}, {job: 2}, {job: 2, held: true, same: true}, {job: 2}, {}, {}} {
+		spec := shell("readlink /proc/self/fd/2 > name")
+		spec.Dir, spec.Stdout, spec.Stderr, spec.Job = dir, int(out.Fd()), int(out.Fd()), c.job
+		res := s.Run(spec, func(*Task) {
+			if c.held {
+				fd, _ := reopenForWriting(s.pipes.streams[1].readFD)
+				t.Cleanup(func() { closeFD(&fd) })
+			}
+		})
+		name, _ := os.ReadFile(filepath.Join(dir, "name"))
+		if res.ExitCode != 0 || !bytes.HasPrefix(name, []byte("pipe:")) || bytes.Equal(name, last) != c.same {
+			t.Errorf("task %d has %q after %q: %+v", i, name, last, res)
+		}
+		last = name
 	}
 }
 

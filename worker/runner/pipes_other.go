@@ -23,6 +23,11 @@ func newPipe() (from, to int, err error) {
 	return fds[0], fds[1], nil
 }
 
+func ownDescriptors() (int, error) { return -1, syscall.ENOTSUP }
+
+// reopenForWriting fails: this system cannot give a pipe a new end.
+func reopenForWriting(int) (int, error) { return -1, syscall.ENOTSUP }
+
 // requestPidFD does nothing: this system has no pidfd.
 func (s *Slot) requestPidFD(*int) {}
 

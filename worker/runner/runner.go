@@ -95,6 +95,7 @@ func New(opts Options) (*Runner, error) {
 		return nil, fmt.Errorf("runner: open %s: %w", os.DevNull, err)
 	}
 	closeOnExecAll()
+	_, _ = ownDescriptors() // without it each task gets new pipes
 	if err := raiseLockedMemory(); err != nil {
 		log.Warn("cannot raise the limit of locked memory for tasks", "error", err)
 	}
@@ -283,6 +284,7 @@ func (r *Runner) NewSlot() *Slot {
 	s.sys = newSysProcAttr()
 	s.attr.Sys = &s.sys
 	s.attr.Files = s.files[:]
+	s.pipes.streams = [2]stream{{spareFD: -1}, {spareFD: -1}}
 	openSlots.Add(1)
 	if sampleMemory {
 		r.sampler.add(s)

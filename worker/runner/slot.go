@@ -25,6 +25,7 @@ type Slot struct {
 	files  [3]uintptr
 	pipes  pipes // of the task that runs
 	cgroup slotCgroup
+	cpu    cpuHold
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
 	// starter is set while a process is being started in an image, and beside and plain are for its Program.
@@ -39,6 +40,8 @@ var openSlots atomic.Int32
 // Close unpins the goroutine. No task of the slot may be running.
 func (s *Slot) Close() {
 	openSlots.Add(-1)
+	s.pipes.closeSpares()
+	LeaveCPU()
 	s.cgroup.removeSpare()
 	s.r.sampler.remove(s)
 	runtime.UnlockOSThread()
@@ -63,12 +66,18 @@ func (s *Slot) Start(spec *Spec) (*Task, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
+	// Other tasks are not forked by this thread or by package vfork, or have output to copy at once.
+	holdsCPU := s.cpu.beforeStart(time.Now(), spec.Sharing.Name == "" && spec.Limits == Limits{} && !spec.Host && spec.Stdout != 0 && !s.pipes.busy)
 	if spec.Sharing.Name != "" {
 		if sharer, ok := spec.Confine.(Sharer); ok {
 			return s.startShared(spec, sharer)
 		}
 	}
-	return s.start(spec, nil)
+	t, err := s.start(spec, nil)
+	if err == nil {
+		t.holdsCPU = holdsCPU
+	}
+	return t, err
 }
 
 // startShared starts a task in a sandbox that it shares with others.
@@ -237,7 +246,10 @@ func (s *Slot) descriptor(fd int) uintptr {
 // openPipes puts pipes in the place of the files that the task would get.
 func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 	p := &s.pipes
-	p.pidFD = -1
+	if p.job != spec.Job {
+		p.closeSpares()
+	}
+	p.pidFD, p.job = -1, spec.Job
 	for i := range p.streams {
 		st := &p.streams[i]
 		st.readFD, st.writeFD, st.file.fd, st.nonblocking, st.borrowed = -1, -1, -1, false, false
@@ -255,7 +267,7 @@ func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 			}
 		}
 		st.file.begin(fd, spec.MaxOutput)
-		if st.readFD, st.writeFD, err = newPipe(); err != nil {
+		if err = st.openPipe(); err != nil {
 			p.close()
 			return nil, err
 		}

@@ -66,6 +66,9 @@ type Spec struct {
 	// BorrowOutput promises that Stdout and Stderr stay open until Wait returns, so the slot need not
 	// duplicate them.
 	BorrowOutput bool
+	// Job lets a task have the pipes of the slot's last one, if that had the same Job. Another process may
+	// have kept a way to read them. 0: its pipes are its own.
+	Job uint64
 	// MaxOutput limits the bytes kept of each stream. Beyond it the task runs on, and the head is kept
 	// plus a tail of 256 KiB or a quarter of the limit, whichever is less. 0: no limit.
 	MaxOutput int64

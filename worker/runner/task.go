@@ -23,6 +23,7 @@ type Task struct {
 	orphans    *orphans
 	sharer     Sharer  // nil: it does not share its sandbox
 	starter    Starter // nil: it runs in no image
+	holdsCPU   bool    // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	grace      time.Duration
 
@@ -187,10 +188,7 @@ func (t *Task) Wait() Result {
 }
 
 func (t *Task) wait() Result {
-	var err error
-	if t.pipes == nil || !t.pipes.copyUntilExit(t.pid) {
-		err = t.awaitExit()
-	}
+	err := t.copyOutputUntilExit()
 	killed := t.awaitGroup()
 	ended := time.Now()
 	if t.slot != nil {
@@ -272,8 +270,17 @@ func (t *Task) wait() Result {
 	return res
 }
 
-// awaitExit blocks until the first process is a zombie.
-func (t *Task) awaitExit() error {
+// copyOutputUntilExit blocks until the first process is a zombie.
+func (t *Task) copyOutputUntilExit() error {
+	if t.holdsCPU {
+		if t.pipes.awaitExit(firstGather) {
+			return nil
+		}
+		LeaveCPU()
+	}
+	if t.pipes != nil && t.pipes.copyUntilExit(t.pid) {
+		return nil
+	}
 	if t.starter != nil && t.starter.HelperThread() != 0 {
 		return awaitExitOfOther(t.pid)
 	}

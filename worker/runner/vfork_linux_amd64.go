@@ -25,6 +25,7 @@ func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, erro
 	if pid, err := vforkExec(path, args, attr, nil); !errors.Is(err, errNoVfork) {
 		return pid, err
 	}
+	LeaveCPU()
 	return syscall.ForkExec(path, args, attr)
 }
 
@@ -116,8 +117,10 @@ func (c *vforkChild) start(path string, args []string, attr *syscall.ProcAttr, n
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if pinToCurrentCPU() {
-		defer unpinFromCPU()
+	if pinned, holds := pinToCurrentCPU(); pinned {
+		if !holds {
+			defer unpinFromCPU()
+		}
 		c.add(0, unix.SYS_SCHED_SETAFFINITY, 0, unsafe.Sizeof(anyCPU), uintptr(unsafe.Pointer(&anyCPU))) // the program is not pinned
 	}
 	c.add(0, unix.SYS_EXECVE, pathAt, uintptr(unsafe.Pointer(&c.pointers[0])), uintptr(unsafe.Pointer(&c.pointers[len(args)+1])))
