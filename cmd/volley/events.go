@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -24,6 +25,8 @@ type eventsOptions struct {
 	queue, after, region     string
 	since                    time.Duration
 	follow, jobsOnly, ranges bool
+	// onlyNew is --since 0s.
+	onlyNew bool
 }
 
 func newEventsCommand(a *app) *cobra.Command {
@@ -97,7 +100,7 @@ func (o *eventsOptions) request(now time.Time, hasSince bool) (*volleyv1.ListEve
 	if o.since < 0 {
 		return nil, usagef("--since %v: want a duration from 0s", o.since)
 	}
-	if hasSince {
+	if o.onlyNew = hasSince && o.since == 0; hasSince && !o.onlyNew {
 		req.Since = max(now.Add(-o.since).UnixMilli(), 0)
 	}
 	return req, nil
@@ -146,6 +149,12 @@ func runEvents(ctx context.Context, a *app, args []string, req *volleyv1.ListEve
 			_, _ = resolveJob(ctx, s, a.err, args[0]) // for its warning: a job that was purged may still have events
 		}
 		return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
+			if o.onlyNew {
+				if err := skipPastEvents(ctx, s, req); err != nil {
+					return err
+				}
+				o.onlyNew = false
+			}
 			encode, err := newEventEncoder(ctx, a, s, table, o.region)
 			if err != nil {
 				return err
@@ -160,6 +169,18 @@ func runEvents(ctx context.Context, a *app, args []string, req *volleyv1.ListEve
 		fmt.Fprintln(a.err, "no events")
 	}
 	return err
+}
+
+// skipPastEvents moves the request behind the newest event. A time would not do: with a clock that is ahead of the
+// coordinator's, new events would be left out.
+func skipPastEvents(ctx context.Context, s *session, req *volleyv1.ListEventsRequest) error {
+	for m, err := range s.Events(ctx, &volleyv1.ListEventsRequest{After: req.GetAfter(), Since: math.MaxInt64}) {
+		if err != nil {
+			return err
+		}
+		req.After = m.GetPosition()
+	}
+	return nil
 }
 
 // printEvents moves the request past what it has printed, so that it can be repeated after an error.
