@@ -72,6 +72,9 @@ type Config struct {
 	// Moving reports progress, in bytes, while Open moves task results from the
 	// journal, where earlier versions kept them, into blobs. May be nil.
 	Moving func(moved, total uint64)
+
+	// snapshotRecords is engine.Options.SnapshotRecords, for tests.
+	snapshotRecords uint64
 }
 
 // Cluster configures one of several coordinators. Without TLS they share the

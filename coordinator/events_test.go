@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -58,5 +59,40 @@ func TestEventsOutliveLeader(t *testing.T) {
 		if state != volleyv1.JobState_JOB_STATE_SUCCEEDED || len(states) != size+1 {
 			t.Errorf("%s, one of %d, ends as %v", subject, len(states), state)
 		}
+	}
+}
+
+// TestEventsOutliveSnapshot: a restart replays nothing that a snapshot has, and lists the same events.
+func TestEventsOutliveSnapshot(t *testing.T) {
+	t.Parallel()
+	c := Config{DataDir: t.TempDir(), snapshotRecords: 8}
+	list := func(s *Server) (events []*volleyv1.Event) {
+		for m, err := range client.New(s.Conn()).Events(limit(t), &volleyv1.ListEventsRequest{}) {
+			must(t, err)
+			if events = append(events, m.GetEvents()...); m.GetMissingUntil() != 0 {
+				t.Errorf("events up to %d are missing", m.GetMissingUntil())
+			}
+		}
+		return events
+	}
+	s := start(t, c)
+	jobs, ctx := volleyv1.NewJobServiceClient(s.Conn()), limit(t)
+	for n := 0; s.engine.Journal().Stats().RecordsSinceSnapshot+1 < c.snapshotRecords && s.engine.Journal().Stats().SnapshotIndex == 0; n++ {
+		r, err := jobs.SubmitJob(ctx, &volleyv1.SubmitJobRequest{Spec: array(3)})
+		must(t, err)
+		_, err = jobs.CancelJob(ctx, &volleyv1.CancelJobRequest{JobId: r.GetJobId(), Reason: "no need"})
+		must(t, err)
+		if n == 0 {
+			_, err = jobs.DeleteJobs(ctx, &volleyv1.DeleteJobsRequest{JobIds: []string{r.GetJobId()}})
+			must(t, err)
+		}
+	}
+	_, err := jobs.SubmitJob(ctx, &volleyv1.SubmitJobRequest{Spec: array(3)})
+	must(t, err)
+	waittest.Until(t, "a snapshot", func() bool { return s.engine.Journal().Stats().SnapshotIndex > 0 })
+	before := list(s)
+	must(t, s.Close())
+	if after := list(start(t, c)); len(before) == 0 || !slices.EqualFunc(before, after, func(a, b *volleyv1.Event) bool { return proto.Equal(a, b) }) {
+		t.Errorf("before %v\nafter %v", before, after)
 	}
 }

@@ -187,7 +187,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	e := engine.Config{
 		Options: engine.Options{
 			WorkerLease: c.WorkerLease, ReconnectGrace: c.ReconnectGrace, ProbeGrace: c.ProbeGrace, ReturnGrace: c.ReturnGrace,
-			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Events: eventlog.New(eventlog.DefaultCapacity),
+			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, SnapshotRecords: c.snapshotRecords,
+			Events: eventlog.NewWithFile(eventlog.DefaultCapacity, filepath.Join(c.DataDir, "events", "saved")),
 		},
 		Journal: log, ClusterID: cluster, Release: s.release,
 	}
@@ -267,6 +268,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		}
 	}
 	s.running.Go(func() { packer.run(run) })
+	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {

@@ -34,9 +34,16 @@ func (e *Entry) Position() Position { return Position{e.record, e.number, all} }
 
 // Log has the newest events, in the order of the journal.
 type Log struct {
+	// path is that of the file; empty: there is none. fileMu is held while it is read or written, and taken before mu.
+	path   string
+	fileMu sync.Mutex
+
 	mu sync.Mutex
-	// blocks are a ring. The n-th event that was ever appended is at n modulo the capacity, and those from
-	// first to before next are kept.
+	// savedRecord is the last snapshot that was saved or restored. mayLoad: the file has not been read since Restored.
+	savedRecord uint64
+	mayLoad     bool
+	// blocks are a ring. Event n is at n modulo the capacity, and those from first to before next are kept.
+	// They count from the capacity, so that there are numbers for older ones from the file.
 	blocks                []*[blockLen]Entry
 	capacity, first, next uint64
 	// record is the index of the last journal record, with or without events.
@@ -52,11 +59,17 @@ type Log struct {
 }
 
 // New returns an empty log for at most capacity events.
-func New(capacity uint64) *Log {
-	return &Log{capacity: capacity, blocks: make([]*[blockLen]Entry, (capacity+blockLen-1)/blockLen), purged: map[uint64]*state.JobSummary{}}
+func New(capacity uint64) *Log { return NewWithFile(capacity, "") }
+
+// NewWithFile is New with a file for [Log.SaveUpTo]. Nothing else may be in its directory.
+func NewWithFile(capacity uint64, path string) *Log {
+	return &Log{
+		path: path, capacity: capacity, first: capacity, next: capacity,
+		blocks: make([]*[blockLen]Entry, (capacity+blockLen-1)/blockLen), purged: map[uint64]*state.JobSummary{},
+	}
 }
 
-func (l *Log) at(n uint64) *Entry {
+func (l *Log) entryAt(n uint64) *Entry {
 	n %= l.capacity
 	block := &l.blocks[n/blockLen]
 	if *block == nil {
@@ -74,7 +87,7 @@ func (l *Log) Append(record uint64, events []state.Event) {
 		return
 	}
 	for i := range events {
-		e := l.at(l.next)
+		e := l.entryAt(l.next)
 		if l.next-l.first == l.capacity {
 			l.first++
 			l.oldest, l.droppedUntil = e.Position(), e.Time
@@ -88,11 +101,12 @@ func (l *Log) Append(record uint64, events []state.Event) {
 			l.purged[e.Job] = summary
 		}
 	}
-	l.advance(record)
+	l.noteRecord(record)
 }
 
 // Restored says that the state was read from a snapshot, which ends with that record and that time. If the
-// log has not seen the record it drops all events, since it must have no gap.
+// log has not seen the record it drops all events, since it must have no gap. Those that were saved for that snapshot come
+// back when they are first needed, so that a start takes no longer.
 func (l *Log) Restored(record uint64, timeMS int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,10 +116,70 @@ func (l *Log) Restored(record uint64, timeMS int64) {
 	clear(l.blocks)
 	clear(l.purged)
 	l.first, l.oldest, l.droppedUntil = l.next, endOf(record), timeMS
-	l.advance(record)
+	l.savedRecord, l.mayLoad = record, l.path != ""
+	l.noteRecord(record)
 }
 
-func (l *Log) advance(record uint64) {
+// SaveUpTo writes the last events up to the record of a snapshot to the file. It tries once for each snapshot.
+func (l *Log) SaveUpTo(record uint64) error {
+	l.mu.Lock()
+	due := l.path != "" && record > l.savedRecord && record <= l.record
+	if due {
+		l.savedRecord = record
+	}
+	l.mu.Unlock()
+	if !due {
+		return nil
+	}
+	l.loadSaved()
+	l.fileMu.Lock()
+	defer l.fileMu.Unlock()
+	if saved, ok := l.copyUpTo(record); ok {
+		return writeFile(l.path, saved)
+	}
+	return nil
+}
+
+// copyUpTo reports false if events after the record were dropped already.
+func (l *Log) copyUpTo(record uint64) (savedEvents, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	kept := uint64(sort.Search(int(l.next-l.first), func(i int) bool { return l.entryAt(l.first+uint64(i)).record > record }))
+	s := savedEvents{record: record, entries: make([]Entry, min(kept, maxSaved+1)), oldest: l.oldest, droppedUntil: l.droppedUntil}
+	for i := range s.entries {
+		s.entries[i] = *l.entryAt(l.first + kept - uint64(len(s.entries)-i))
+	}
+	s.keepLast(maxSaved)
+	return s, l.oldest.Compare(endOf(record)) <= 0
+}
+
+// loadSaved puts the events of the file before those in memory, if none is missing between them.
+func (l *Log) loadSaved() {
+	l.mu.Lock()
+	due := l.mayLoad
+	l.mu.Unlock()
+	if !due {
+		return
+	}
+	l.fileMu.Lock()
+	defer l.fileMu.Unlock()
+	s, ok := readFile(l.path)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ok, l.mayLoad = ok && l.mayLoad && l.oldest == endOf(s.record), false; !ok {
+		return
+	}
+	s.keepLast(l.capacity - (l.next - l.first))
+	l.first, l.oldest, l.droppedUntil = l.first-uint64(len(s.entries)), s.oldest, s.droppedUntil
+	for i, e := range s.entries {
+		if *l.entryAt(l.first + uint64(i)) = e; e.Purged() != nil {
+			l.purged[e.Job] = e.Purged()
+		}
+	}
+}
+
+// noteRecord makes the record the last, and wakes the readers.
+func (l *Log) noteRecord(record uint64) {
 	l.record = record
 	if l.changed != nil {
 		close(l.changed)
@@ -115,6 +189,7 @@ func (l *Log) advance(record uint64) {
 
 // Oldest is the position behind which all events are kept.
 func (l *Log) Oldest() Position {
+	l.loadSaved()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.oldest
@@ -144,6 +219,7 @@ func (l *Log) Changed(p Position) <-chan struct{} {
 
 // Purged returns what is known of a purged job; nil: the log has no event of it, or it was not purged.
 func (l *Log) Purged(job uint64) *state.JobSummary {
+	l.loadSaved()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.purged[job]
@@ -175,6 +251,7 @@ type Page struct {
 // Read returns the next events, in buffer if they fit. Of an event that Query.After points into, it
 // returns the remaining tasks. With ErrGone only Page.DroppedUntil is set.
 func (l *Log) Read(q Query, buffer []Entry) (Page, error) {
+	l.loadSaved()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	after, until := l.oldest, endOf(l.record)
@@ -189,19 +266,19 @@ func (l *Log) Read(q Query, buffer []Entry) (Page, error) {
 		return page, ErrGone
 	}
 	n := l.first + uint64(sort.Search(int(l.next-l.first), func(i int) bool {
-		e := l.at(l.first + uint64(i))
+		e := l.entryAt(l.first + uint64(i))
 		return e.Time >= q.Since && e.Position().Compare(after) > 0
 	}))
 	page.Entries, page.Next = buffer[:0], until
 	if after.Compare(until) > 0 {
 		page.Next = after
 	}
-	for end := n + pageLen; n < l.next && l.at(n).Position().Compare(until) <= 0; n++ {
+	for end := n + pageLen; n < l.next && l.entryAt(n).Position().Compare(until) <= 0; n++ {
 		if n == end {
-			page.Next, page.More = l.at(n-1).Position(), true
+			page.Next, page.More = l.entryAt(n-1).Position(), true
 			break
 		}
-		e := l.at(n)
+		e := l.entryAt(n)
 		if q.Job != 0 && e.Job != q.Job {
 			continue
 		}

@@ -3,6 +3,7 @@
 package state
 
 import (
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -68,6 +69,34 @@ func (e *Event) Purged() *JobSummary {
 		return nil
 	}
 	return e.extra.purged
+}
+
+// Saved returns the event as it is written to a file, without its position.
+func (e *Event) Saved() *journalv1.SavedEvent {
+	m := &journalv1.SavedEvent{
+		Job: e.Job, FirstTask: e.Tasks.First, Tasks: e.Tasks.Count, Time: e.Time, Reason: e.Reason, Worker: e.Worker, Attempt: uint32(e.Attempt),
+		Exit: uint32(e.exit), From: e.From(), To: e.To(), Cancelled: e.Cancelled, Terminated: e.Terminated, Counts: e.Counts(),
+	}
+	if j := e.Purged(); j != nil {
+		m.Purged = &journalv1.PurgedJob{User: j.User, Group: j.Group, Name: j.Name, Queue: j.Queue, Array: j.Array, MultiNode: j.MultiNode, Shared: j.Shared}
+	}
+	return m
+}
+
+// EventOfSaved is the reverse of Event.Saved.
+func EventOfSaved(m *journalv1.SavedEvent) Event {
+	e := Event{
+		Job: m.GetJob(), Tasks: sharding.Run{First: m.GetFirstTask(), Count: m.GetTasks()}, Time: m.GetTime(), Reason: m.GetReason(), Worker: m.GetWorker(),
+		Attempt: uint16(m.GetAttempt()), exit: uint16(m.GetExit()), from: uint8(m.GetFrom()), to: uint8(m.GetTo()), Cancelled: m.GetCancelled(), Terminated: m.GetTerminated(),
+	}
+	if j := m.GetPurged(); j != nil {
+		e.extra = &eventExtra{purged: &JobSummary{
+			Owner: Owner{User: j.GetUser(), Group: j.GetGroup()}, Name: j.GetName(), Queue: j.GetQueue(), Array: j.GetArray(), MultiNode: j.GetMultiNode(), Shared: j.GetShared(),
+		}}
+	} else if m.GetCounts() != nil {
+		e.extra = &eventExtra{counts: m.GetCounts()}
+	}
+	return e
 }
 
 // JobSummary is what events show of a job, and what decides who may see them.

@@ -70,7 +70,7 @@ var layers = []layer{
 		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
 		reason: "the authority for limits is driven by the state, not by a session",
 	},
-	{folder: "coordinator/eventlog", allow: []string{"coordinator/state"}, tests: []string{"proto", "sharding"}, reason: "it keeps events, and knows neither who makes them nor who reads them"},
+	{folder: "coordinator/eventlog", allow: []string{"proto", "internal", "coordinator/state"}, tests: []string{"sharding"}, reason: "it keeps events, and knows neither who makes them nor who reads them"},
 	{
 		folder: "coordinator/engine",
 		allow: []string{

@@ -28,8 +28,8 @@ const (
 //
 // EventService tells how jobs and tasks have changed their state. Events are
 // derived from the journal: they are durable, and have the same ids and the same
-// order on every coordinator. A coordinator keeps the newest in memory; after a
-// restart it has those since its last snapshot.
+// order on every coordinator. A coordinator keeps the newest, and most of them
+// across a restart.
 type EventServiceClient interface {
 	// Sends the events that match, oldest first. The first response comes at once.
 	// OUT_OF_RANGE: events after the reader's position are no longer kept, because
@@ -70,8 +70,8 @@ type EventService_ListEventsClient = grpc.ServerStreamingClient[ListEventsRespon
 //
 // EventService tells how jobs and tasks have changed their state. Events are
 // derived from the journal: they are durable, and have the same ids and the same
-// order on every coordinator. A coordinator keeps the newest in memory; after a
-// restart it has those since its last snapshot.
+// order on every coordinator. A coordinator keeps the newest, and most of them
+// across a restart.
 type EventServiceServer interface {
 	// Sends the events that match, oldest first. The first response comes at once.
 	// OUT_OF_RANGE: events after the reader's position are no longer kept, because
