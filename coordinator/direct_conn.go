@@ -4,6 +4,7 @@ package coordinator
 
 import (
 	"context"
+	"reflect"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -81,13 +82,16 @@ func (c *directConn) intercept(ctx context.Context, request any, info *grpc.Unar
 
 // copyMessage gives an empty message the fields of another of its type, without copying what they point to.
 func copyMessage(into, from any) error {
-	target, isMessage := into.(proto.Message)
-	source, ok := from.(proto.Message)
-	if !isMessage || !ok || target.ProtoReflect().Type() != source.ProtoReflect().Type() {
+	target, source := reflect.ValueOf(into), reflect.ValueOf(from)
+	if _, ok := into.(proto.Message); !ok || reflect.TypeOf(from) != target.Type() || source.IsNil() {
 		return status.Errorf(codes.Internal, "a %T cannot be passed as a %T", from, into)
 	}
-	for field, value := range source.ProtoReflect().Range {
-		target.ProtoReflect().Set(field, value)
+	// Go's reflection, since that of protobuf takes ten times as long. The unexported fields are the runtime's.
+	target, source = target.Elem(), source.Elem()
+	for n := range target.NumField() {
+		if field := target.Field(n); field.CanSet() {
+			field.Set(source.Field(n))
+		}
 	}
 	return nil
 }

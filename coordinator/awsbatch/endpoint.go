@@ -21,6 +21,8 @@ import (
 const (
 	// maxBodyBytes is far above the 30 KiB that AWS takes for a job.
 	maxBodyBytes = 1 << 20
+	// maxTrustedLength is up to how many bytes the memory for a body is taken before it has come.
+	maxTrustedLength = 32 << 10
 	// maxDiscardedBytes of a refused request are read all the same: SDKs look for the answer only when they have
 	// sent everything, and take a closed connection for a fault of the network.
 	maxDiscardedBytes = 64 << 20
@@ -40,8 +42,9 @@ type EndpointConfig struct {
 
 // Endpoint serves AWS Batch, CloudWatch Logs and STS over HTTP.
 type Endpoint struct {
-	config  EndpointConfig
-	service *Service
+	config      EndpointConfig
+	service     *Service
+	signingKeys signingKeyCache
 }
 
 // NewEndpoint returns the handler for all paths of an address.
@@ -92,12 +95,7 @@ func (e *Endpoint) answer(r *http.Request, sig *signature, requestID string) ([]
 	if err != nil {
 		return nil, err
 	}
-	secret, err := e.config.Secret(settings.GetCaller())
-	if err != nil {
-		return nil, err
-	}
-	if err := sig.verify(r, body, secret, time.Now()); err != nil {
-		e.config.BadSignature(sig.keyID, r.RemoteAddr, err.Message)
+	if err := e.verifySignature(r, body, sig, settings.GetCaller()); err != nil {
 		return nil, err
 	}
 	call := newCall(settings, sig.region)
@@ -117,6 +115,28 @@ func (e *Endpoint) answer(r *http.Request, sig *signature, requestID string) ([]
 	return e.service.Invoke(ctx, call, name, body)
 }
 
+// verifySignature checks that a request is signed with an access key that the leader has accepted.
+func (e *Endpoint) verifySignature(r *http.Request, body []byte, sig *signature, accessKey *volleyv1.AwsKey) error {
+	name := signingKeyName{sig.credentialScope, string(accessKey.GetSealedSecret())}
+	key := e.signingKeys.get(name)
+	isNew := key == nil
+	if isNew {
+		secret, err := e.config.Secret(accessKey)
+		if err != nil {
+			return err
+		}
+		key = sig.signingKey(secret)
+	}
+	if err := sig.verify(r, body, key, time.Now()); err != nil {
+		e.config.BadSignature(sig.keyID, r.RemoteAddr, err.Message)
+		return err
+	}
+	if isNew {
+		e.signingKeys.put(name, key)
+	}
+	return nil
+}
+
 // checkKey translates what the leader has said of a key.
 func checkKey(key *volleyv1.AwsKey, err error) error {
 	switch {
@@ -131,7 +151,10 @@ func checkKey(key *volleyv1.AwsKey, err error) error {
 }
 
 func readBody(r *http.Request) (body []byte, err error) {
-	if r.ContentLength <= maxBodyBytes {
+	if r.ContentLength > 0 && r.ContentLength <= maxTrustedLength {
+		body = make([]byte, r.ContentLength)
+		_, err = io.ReadFull(r.Body, body)
+	} else if r.ContentLength <= maxBodyBytes {
 		body, err = io.ReadAll(io.LimitReader(r.Body, maxBodyBytes+1))
 	}
 	switch {

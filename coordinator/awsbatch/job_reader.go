@@ -50,17 +50,18 @@ func (r *jobReader) readJobs(ctx context.Context, call *Call, ids []string, with
 			return nil, err
 		}
 		first, jobs, now := len(views), map[string]*describedJob{}, time.Now().UnixMilli()
+		var job *describedJob
 		for n, d := range response.GetJobs() {
-			id, separator := part[response.GetPositions()[n]], byte(0)
-			if at := strings.IndexAny(id, ":#"); at >= 0 {
-				id, separator = id[:at], id[at]
-			}
+			id, task := awsid.SplitID(part[response.GetPositions()[n]])
 			if d.GetJob() != nil {
-				jobs[id] = &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), explanation: response.GetExplanations()[id], readAt: now}
+				job = &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), explanation: response.GetExplanations()[id], readAt: now}
+				jobs[id] = job
+			} else if job == nil || job.GetId() != id {
+				job = jobs[id]
 			}
 			// Volley also takes 17:0 for a plain job, and 17:1 for a rank.
-			if job := jobs[id]; job != nil && (separator != ':' || job.GetArray()) {
-				views = append(views, jobView{job: job, task: d.GetChild(), isPart: separator != 0})
+			if job != nil && (!strings.HasPrefix(task, ":") || job.GetArray()) {
+				views = append(views, jobView{job: job, task: d.GetChild(), isPart: task != ""})
 			}
 		}
 		if err := r.addTemplates(ctx, call, jobs); err != nil {

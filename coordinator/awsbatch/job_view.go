@@ -38,6 +38,8 @@ type describedJob struct {
 	template    *jobTemplate
 	// readAt is when the coordinator has described it, in Unix milliseconds; 0: not known.
 	readAt int64
+	// uuid is its id in AWS Batch; empty until a jobWriter needs it.
+	uuid string
 	// sharedMembers is the JSON that all its details have; nil until the first is written.
 	sharedMembers []byte
 }
@@ -66,13 +68,21 @@ func (v jobView) nativeID() string {
 
 // taskID returns Volley's id of its task.
 func (v jobView) taskID() string {
-	switch {
-	case v.job.GetArray():
-		return v.job.GetId() + ":" + strconv.FormatUint(v.task.GetIndex(), 10)
-	case v.job.GetMultiNode():
-		return v.job.GetId() + "#" + strconv.FormatUint(v.task.GetIndex(), 10)
+	if separator := v.taskSeparator(); separator != "" {
+		return v.job.GetId() + separator + strconv.FormatUint(v.task.GetIndex(), 10)
 	}
 	return v.job.GetId()
+}
+
+// taskSeparator returns what stands before the index in the id of its task; empty for a plain job.
+func (v jobView) taskSeparator() string {
+	switch {
+	case v.job.GetArray():
+		return ":"
+	case v.job.GetMultiNode():
+		return "#"
+	}
+	return ""
 }
 
 func (v jobView) state() volleyv1.JobState {

@@ -20,6 +20,11 @@ type jobWriter struct {
 	jobARN, queueARN, definitionARN, taskARN, instanceARN string
 	// now is in Unix milliseconds.
 	now int64
+
+	// Of the job that is being written, in memory that the next one reuses: its id in AWS Batch, the end of its
+	// task's id (":3", "#1" or empty), and the run that was described last.
+	id, task []byte
+	run      containerRun
 }
 
 func newJobWriter(call *Call) *jobWriter {
@@ -45,8 +50,9 @@ func appendList(b []byte, views []jobView, appendOne func([]byte, jobView) []byt
 
 // appendDetail appends a JobDetail.
 func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
-	id, t := awsid.JobID(w.call.JobPrefix, v.nativeID()), v.job.template
-	b = w.appendStatus(b, v, id)
+	t := v.job.template
+	w.beginJob(v)
+	b = w.appendStatus(b, v)
 	if v.job.sharedMembers == nil {
 		start := len(b)
 		b = w.appendSharedMembers(b, v.job)
@@ -61,29 +67,36 @@ func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
 		return append(b, `,"attempts":[]}`...)
 	}
 
-	container, current := t.containerOf(v.task.GetIndex()), v.currentAttempt()
-	var currentID string
-	if current != nil {
-		currentID = ecsTaskID(w.call, v.taskID(), current.GetAttempt())
-	}
+	container := t.containerOf(v.task.GetIndex())
 	b = append(b, `,"attempts":[`...)
 	for _, a := range v.endedAttempts() {
-		run := containerRun{attempt: a, ecsTaskID: currentID, ended: true}
-		if a != current {
-			run.ecsTaskID = ecsTaskID(w.call, v.taskID(), a.GetAttempt())
-		}
-		b = w.appendAttempt(appendComma(b), container, run)
+		b = appendAttempt(appendComma(b), container, w.describeRun(v.job, container, a, true))
 	}
 	b = append(b, ']')
 	if v.isMultiNodeParent() { // clients tell it by the lack of a container
 		return append(append(b, t.nodeProperties...), '}')
 	}
-	return append(w.appendContainer(b, container, id, containerRun{current, currentID, hasEnded(v.state())}), '}')
+	return append(appendContainer(b, container, w.id, w.describeRun(v.job, container, v.currentAttempt(), hasEnded(v.state()))), '}')
+}
+
+// beginJob makes the ids of the job that is written next.
+func (w *jobWriter) beginJob(v jobView) {
+	if v.job.uuid == "" {
+		v.job.uuid = awsid.JobID(w.call.JobPrefix, v.job.GetId())
+	}
+	w.id, w.task, w.run.attempt = append(w.id[:0], v.job.uuid...), w.task[:0], nil
+	if separator := v.taskSeparator(); separator != "" {
+		w.task = appendInt(w.task, separator, v.task.GetIndex())
+	}
+	if v.isPart {
+		w.id = append(w.id, w.task...)
+	}
 }
 
 // appendSummary appends a JobSummary.
 func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
-	b = w.appendIdentity(w.appendStatus(b, v, awsid.JobID(w.call.JobPrefix, v.nativeID())), v.job)
+	w.beginJob(v)
+	b = w.appendIdentity(w.appendStatus(b, v), v.job)
 	b = appendTime(b, `,"scheduledAt":`, scheduledAt(v))
 	if !v.job.GetHidden() {
 		b = append(strconv.AppendFloat(append(b, `,"capacityUsage":[{"capacityUnit":"`+vcpuUnit+`","quantity":`...), configuredVCPUs(v), 'f', -1, 64), "}]"...)
@@ -118,9 +131,9 @@ func configuredVCPUs(v jobView) float64 {
 }
 
 // appendStatus opens a detail or summary with the members that differ between the children of an array.
-func (w *jobWriter) appendStatus(b []byte, v jobView, id string) []byte {
-	b = appendJoined(b, `{"jobArn":`, w.jobARN, id)
-	b = appendJoined(b, `,"jobId":`, id, "")
+func (w *jobWriter) appendStatus(b []byte, v jobView) []byte {
+	b = appendJoined(b, `{"jobArn":`, w.jobARN, w.id)
+	b = appendJoined(b, `,"jobId":`, "", w.id)
 	b = appendJoined(b, `,"status":`, statusNames[v.state()], "")
 	if reason := v.statusReason(); reason != "" {
 		b = appendString(b, `,"statusReason":`, reason)
@@ -204,51 +217,63 @@ func (w *jobWriter) appendSharedMembers(b []byte, job *describedJob) []byte {
 // containerRun is an attempt as one run of a container. Without an attempt, none has started.
 type containerRun struct {
 	attempt   *volleyv1.Attempt
-	ecsTaskID string
 	ended     bool
+	ecsTaskID []byte
+	// outcome has the members that say what it has printed and how it has ended, and place those that say where it
+	// has run. Each of the latter begins with a comma.
+	outcome, place []byte
+}
+
+// describeRun returns a run of the job that is being written, which is valid until the next call. a may be nil. A
+// detail shows its last run twice, and that is rendered once.
+func (w *jobWriter) describeRun(job *describedJob, c *containerTemplate, a *volleyv1.Attempt, ended bool) *containerRun {
+	run := &w.run
+	if a != nil && a == run.attempt && ended == run.ended {
+		return run
+	}
+	run.attempt, run.ended, run.outcome, run.place = a, ended, append(run.outcome[:0], `"networkInterfaces":[]`...), run.place[:0]
+	if a == nil {
+		return run
+	}
+	run.ecsTaskID = appendECSTaskID(run.ecsTaskID[:0], job.uuid, w.task, a.GetAttempt())
+	if run.outcome = appendJoined(run.outcome, `,"logStreamName":`, c.streamPrefix, run.ecsTaskID); ended {
+		run.outcome = appendContainerEnd(run.outcome, a)
+	}
+	run.place = appendJoined(run.place, `,"taskArn":`, w.taskARN, run.ecsTaskID)
+	if node := a.GetNode(); node != "" { // it is the container instance
+		run.place = append(appendEscaped(append(append(run.place, `,"containerInstanceArn":"`...), w.instanceARN...), node), '"')
+	}
+	return run
 }
 
 // appendAttempt appends an AttemptDetail. It has a container for jobs with ecsProperties too, since clients that do
 // not know those look there.
-func (w *jobWriter) appendAttempt(b []byte, c *containerTemplate, run containerRun) []byte {
+func appendAttempt(b []byte, c *containerTemplate, run *containerRun) []byte {
 	b = appendString(b, `{"statusReason":`, run.attempt.GetStatusReason())
 	b = appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
 	b = appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
-	b = append(w.appendPlace(appendOutcome(append(b, `,"container":{`...), c, run), run), '}')
+	b = append(append(append(append(b, `,"container":{`...), run.outcome...), run.place...), '}')
 	if c.ecsTask != nil {
-		b = append(appendOutcome(appendString(b, `,"taskProperties":[{"containers":[{"name":`, c.name), c, run), "}]"...)
-		b = append(w.appendPlace(b, run), "}]"...)
+		b = append(append(appendString(b, `,"taskProperties":[{"containers":[{"name":`, c.name), ','), run.outcome...)
+		b = append(append(append(b, "}]"...), run.place...), "}]"...)
 	}
 	return append(b, '}')
 }
 
 // appendContainer appends the member container, or ecsProperties, of the job with the given id.
-func (w *jobWriter) appendContainer(b []byte, c *containerTemplate, id string, run containerRun) []byte {
+func appendContainer(b []byte, c *containerTemplate, id []byte, run *containerRun) []byte {
 	if c.ecsTask != nil {
 		b = append(b, `,"ecsProperties":{"taskProperties":[{"containers":[{`...)
 	} else {
 		b = append(b, `,"container":{`...)
 	}
 	b = append(append(b, `"environment":[`...), c.environment...)
-	b = append(appendJoined(appendComma(b), `{"name":"AWS_BATCH_JOB_ID","value":`, id, ""), "}]"...)
-	b = appendOutcome(append(b, c.members...), c, run)
+	b = append(appendJoined(appendComma(b), `{"name":"AWS_BATCH_JOB_ID","value":`, "", id), "}]"...)
+	b = append(append(append(b, c.members...), ','), run.outcome...)
 	if c.ecsTask != nil {
-		return append(w.appendPlace(append(append(b, "}]"...), c.ecsTask...), run), "}]}"...)
+		return append(append(append(append(b, "}]"...), c.ecsTask...), run.place...), "}]}"...)
 	}
-	return append(w.appendPlace(b, run), '}')
-}
-
-// appendOutcome appends the members that say what a container has printed and how it has ended.
-func appendOutcome(b []byte, c *containerTemplate, run containerRun) []byte {
-	b = append(appendComma(b), `"networkInterfaces":[]`...)
-	if run.attempt == nil {
-		return b
-	}
-	b = appendJoined(b, `,"logStreamName":`, c.streamPrefix, run.ecsTaskID)
-	if !run.ended {
-		return b
-	}
-	return appendContainerEnd(b, run.attempt)
+	return append(append(b, run.place...), '}')
 }
 
 func appendContainerEnd(b []byte, a *volleyv1.Attempt) []byte {
@@ -260,17 +285,4 @@ func appendContainerEnd(b []byte, a *volleyv1.Attempt) []byte {
 		b = appendString(appendComma(b), `"reason":`, reason)
 	}
 	return b
-}
-
-// appendPlace appends the members that say where a container has run. The container instance is the node.
-func (w *jobWriter) appendPlace(b []byte, run containerRun) []byte {
-	if run.attempt == nil {
-		return b
-	}
-	b = appendJoined(b, `,"taskArn":`, w.taskARN, run.ecsTaskID)
-	if run.attempt.GetNode() == "" {
-		return b
-	}
-	b = append(append(b, `,"containerInstanceArn":"`...), w.instanceARN...)
-	return append(appendEscaped(b, run.attempt.GetNode()), '"')
 }

@@ -3,6 +3,7 @@
 package awsbatch
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"strconv"
 )
@@ -12,6 +13,14 @@ import (
 
 // needsEscaping reports whether s has more than printable ASCII that stands for itself in JSON.
 func needsEscaping(s string) bool {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; len(s) >= 8; s = s[8:] {
+		// Eight bytes at a time. Each term sets a high bit if a byte is: above 127, below the space, 127, a quote, a backslash.
+		x := binary.LittleEndian.Uint64([]byte(s[:8]))
+		if (x|(x-' '*ones)|(x+ones)|((x^'"'*ones)-ones)|((x^'\\'*ones)-ones))&highBits != 0 {
+			return true
+		}
+	}
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
 			return true
@@ -34,7 +43,7 @@ func appendString(b []byte, key, value string) []byte {
 }
 
 // appendJoined appends a string of two parts that need no escaping, or are escaped already.
-func appendJoined(b []byte, key, first, second string) []byte {
+func appendJoined[S string | []byte](b []byte, key, first string, second S) []byte {
 	return append(append(append(append(append(b, key...), '"'), first...), second...), '"')
 }
 

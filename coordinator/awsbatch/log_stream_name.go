@@ -17,23 +17,30 @@ const (
 	maxStreamPrefix = 200
 )
 
-// Names of log streams cannot have ':'. Each replacer undoes the other, on what follows a job's UUID.
-var (
-	taskToStream = strings.NewReplacer(":", "-child", "#", "-node")
-	streamToTask = strings.NewReplacer("-child", ":", "-node", "#")
-)
+// Names of log streams cannot have ':'. streamToTask undoes what appendECSTaskID does about that.
+var streamToTask = strings.NewReplacer("-child", ":", "-node", "#")
 
 // ecsTaskID identifies an attempt, counted from 1, of a job or task with Volley's id ("17", "17:3", "17#1").
 // For the first attempt of a plain job it is the job's UUID, from which some clients build the stream's name.
 func ecsTaskID(call *Call, id string, attempt uint32) string {
-	taskID := awsid.JobID(call.JobPrefix, id)
-	if i := strings.IndexAny(taskID, ":#"); i >= 0 {
-		taskID = taskID[:i] + taskToStream.Replace(taskID[i:])
+	job, task := awsid.SplitID(id)
+	return string(appendECSTaskID(nil, awsid.JobID(call.JobPrefix, job), []byte(task), attempt))
+}
+
+// appendECSTaskID appends the ecsTaskID of a job's UUID and a task, which is like ":3" or "#1", or empty.
+func appendECSTaskID(b []byte, uuid string, task []byte, attempt uint32) []byte {
+	b = append(b, uuid...)
+	switch {
+	case len(task) == 0:
+	case task[0] == ':':
+		b = append(append(b, "-child"...), task[1:]...)
+	default:
+		b = append(append(b, "-node"...), task[1:]...)
 	}
 	if attempt > 1 {
-		taskID += "-attempt" + strconv.FormatUint(uint64(attempt), 10)
+		b = appendInt(b, "-attempt", uint64(attempt))
 	}
-	return taskID
+	return b
 }
 
 // logStreamName returns the name of the log stream of an attempt; see ecsTaskID for id and attempt.

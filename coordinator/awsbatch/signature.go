@@ -16,7 +16,6 @@ import (
 
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
-	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/text"
 )
 
@@ -44,13 +43,27 @@ func forbidden(code, format string, args ...any) *Error {
 // It is not verified by signing again with the Go SDK, whose signer cannot reproduce what other SDKs send: a
 // signed Content-Length of 0, and a query that is sorted after encoding.
 type signature struct {
-	keyID, day, region, service string
-	signedHeaders               []string
-	value                       string
+	credentialScope
+	signedHeaders []string
+	value         string
 }
 
-// credentialRE has the key's id, the day, the region and the service.
-var credentialRE = lazyregexp.New(`^([!-.0-~]{1,128})/([0-9]{8})/([A-Za-z0-9_-]{1,64})/([a-z0-9-]{1,64})/aws4_request$`)
+// credentialScope says with which key a request is signed.
+type credentialScope struct{ keyID, day, region, service string }
+
+// clone returns a copy that does not keep the request's header in memory.
+func (c credentialScope) clone() credentialScope {
+	return credentialScope{strings.Clone(c.keyID), strings.Clone(c.day), strings.Clone(c.region), strings.Clone(c.service)}
+}
+
+// signingKey derives the key that signs requests in this scope.
+func (c credentialScope) signingKey(secret string) []byte {
+	key := []byte("AWS4" + secret)
+	for _, part := range []string{c.day, c.region, c.service, "aws4_request"} {
+		key = hmacSHA256(key, part)
+	}
+	return key
+}
 
 // parseSignature reads the Authorization header. With an error, the service is set if it is known.
 func parseSignature(r *http.Request) (s signature, _ *Error) {
@@ -90,12 +103,23 @@ func parseSignature(r *http.Request) (s signature, _ *Error) {
 	return s, nil
 }
 
+// parseCredential reads KEY/DAY/REGION/SERVICE/aws4_request.
 func (s *signature) parseCredential(credential string) bool {
-	m := credentialRE.FindStringSubmatch(credential)
-	if m != nil {
-		s.keyID, s.day, s.region, s.service = m[1], m[2], m[3], m[4]
+	p := strings.SplitN(credential, "/", 5)
+	isDigit := func(c rune) bool { return c >= '0' && c <= '9' }
+	ofService := func(c rune) bool { return isDigit(c) || c >= 'a' && c <= 'z' || c == '-' }
+	ok := len(p) == 5 && p[4] == "aws4_request" &&
+		consistsOf(p[0], 1, 128, func(c rune) bool { return c > ' ' && c <= '~' }) && consistsOf(p[1], 8, 8, isDigit) &&
+		consistsOf(p[2], 1, 64, func(c rune) bool { return ofService(c) || c >= 'A' && c <= 'Z' || c == '_' }) && consistsOf(p[3], 1, 64, ofService)
+	if ok {
+		s.credentialScope = credentialScope{p[0], p[1], p[2], p[3]}
 	}
-	return m != nil
+	return ok
+}
+
+// consistsOf reports whether s has from least to most bytes, and only allowed characters.
+func consistsOf(s string, least, most int, allowed func(rune) bool) bool {
+	return len(s) >= least && len(s) <= most && !strings.ContainsFunc(s, func(c rune) bool { return !allowed(c) })
 }
 
 // checkDate returns when the request was signed, if that is close to now. SDKs know these texts, and try again
@@ -119,18 +143,13 @@ func (s *signature) checkDate(r *http.Request, now time.Time) (time.Time, *Error
 	return at, nil
 }
 
-// verify checks that the request, with its body, was signed with the secret at about this time.
-func (s *signature) verify(r *http.Request, body []byte, secret string, now time.Time) *Error {
+// verify checks that the request, with its body, was signed with the signing key at about this time.
+func (s *signature) verify(r *http.Request, body, key []byte, now time.Time) *Error {
 	at, err := s.checkDate(r, now)
 	if err != nil {
 		return err
 	}
-	key := []byte("AWS4" + secret)
-	scope := []string{s.day, s.region, s.service, "aws4_request"}
-	for _, part := range scope {
-		key = hmacSHA256(key, part)
-	}
-	toSign := signingAlgorithm + "\n" + at.UTC().Format(amzDateLayout) + "\n" + strings.Join(scope, "/") + "\n"
+	toSign := signingAlgorithm + "\n" + at.UTC().Format(amzDateLayout) + "\n" + s.day + "/" + s.region + "/" + s.service + "/aws4_request\n"
 	end := "\n" + strings.Join(s.signedHeaders, ";") + "\n" + hexSHA256(body)
 	// A reverse proxy says what the client has called it. Believing that is safe: the signature must still match.
 	forwardedHost, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",")

@@ -36,7 +36,7 @@ func verifyRaw(raw, secret string, now time.Time) string {
 	}
 	s, refusal := parseSignature(r)
 	if refusal == nil {
-		refusal = s.verify(r, body, secret, now)
+		refusal = s.verify(r, body, s.signingKey(secret), now)
 	}
 	if refusal != nil {
 		return refusal.Message

@@ -44,8 +44,11 @@ func (s Scope) ARN(kind Kind, name string) string {
 // ParseARN splits an ARN of AWS Batch. Its partition, region and account are ignored, so that ARNs in
 // the configuration of a client keep working when it moves from AWS.
 func ParseARN(arn string) (kind Kind, name string, ok bool) {
+	if !strings.HasPrefix(arn, "arn:") {
+		return "", "", false
+	}
 	parts := strings.SplitN(arn, ":", 6)
-	if len(parts) < 6 || parts[0] != "arn" || parts[2] != "batch" {
+	if len(parts) < 6 || parts[2] != "batch" {
 		return "", "", false
 	}
 	k, name, ok := strings.Cut(parts[5], "/")

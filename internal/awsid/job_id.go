@@ -24,11 +24,18 @@ func JobPrefix(clusterID string) string {
 
 // JobID turns Volley's id of a job or task ("17", "17:3", "17#1") into that of AWS Batch.
 func JobID(prefix, id string) string {
-	digits := len(id)
-	if i := strings.IndexAny(id, ":#"); i >= 0 {
-		digits = i
+	job, _ := SplitID(id)
+	return prefix + "000000000000"[min(len(job), 12):] + id
+}
+
+// SplitID splits an id such as "17:3" or "17#1" before the separator. task is empty if there is none.
+func SplitID(id string) (job, task string) {
+	for i := range len(id) { // strings.IndexAny takes several times as long
+		if id[i] == ':' || id[i] == '#' {
+			return id[:i], id[i:]
+		}
 	}
-	return prefix + "000000000000"[min(digits, 12):] + id
+	return id, ""
 }
 
 // LooksLikeJobID reports whether id is a UUID, or that of a task, of any cluster or of AWS.
@@ -55,12 +62,12 @@ func isTaskSuffix(text string) bool {
 
 // ParseJobID is the reverse of JobID. It returns false for the id of another cluster, and for any other text.
 func ParseJobID(prefix, id string) (string, bool) {
-	if len(id) < uuidLength || !strings.EqualFold(id[:prefixLength], prefix) {
+	if len(id) < uuidLength || id[:prefixLength] != prefix && !strings.EqualFold(id[:prefixLength], prefix) {
 		return "", false
 	}
-	job, err := strconv.ParseUint(id[prefixLength:uuidLength], 10, 64)
-	if err != nil || job == 0 || !isTaskSuffix(id[uuidLength:]) {
+	job := strings.TrimLeft(id[prefixLength:uuidLength], "0")
+	if _, err := strconv.ParseUint(job, 10, 64); err != nil || !isTaskSuffix(id[uuidLength:]) {
 		return "", false
 	}
-	return strings.TrimLeft(id[prefixLength:], "0"), true
+	return id[uuidLength-len(job):], true
 }
