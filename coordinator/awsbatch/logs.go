@@ -5,7 +5,6 @@ package awsbatch
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -322,9 +321,8 @@ func (o logOperations) describeLogStreams(ctx context.Context, call *Call, r *de
 
 // pageOfKeys is pageByKey for the keys of a map, in either order.
 func pageOfKeys[V any](m map[string]V, descending bool, limit int, token string) (keys []string, nextToken string, err error) {
-	text, err := base64.RawURLEncoding.DecodeString(token)
-	after, ok := strings.CutPrefix(string(text), tokenPrefix)
-	if token != "" && (err != nil || !ok) {
+	after, ok := keyOfPageToken(token)
+	if token != "" && !ok {
 		return nil, "", errBadLogToken
 	}
 	keys = slices.Sorted(maps.Keys(m))
@@ -335,7 +333,7 @@ func pageOfKeys[V any](m map[string]V, descending bool, limit int, token string)
 	if len(keys) <= limit {
 		return keys, "", nil
 	}
-	return keys[:limit], base64.RawURLEncoding.EncodeToString([]byte(tokenPrefix + keys[limit-1])), nil
+	return keys[:limit], pageTokenAfter(keys[limit-1]), nil
 }
 
 type describeLogGroupsRequest struct {

@@ -31,9 +31,8 @@ func pageByKey[T any](items []T, key func(T) string, r pageRequest) (page []T, n
 		}
 	}
 	if r.NextToken != "" {
-		token, err := base64.RawURLEncoding.DecodeString(r.NextToken)
-		after, ok := strings.CutPrefix(string(token), tokenPrefix)
-		if err != nil || !ok {
+		after, ok := keyOfPageToken(r.NextToken)
+		if !ok {
 			return nil, "", clientError("Invalid nextToken: start again without one")
 		}
 		i, found := slices.BinarySearchFunc(items, after, func(item T, after string) int { return strings.Compare(key(item), after) })
@@ -44,7 +43,18 @@ func pageByKey[T any](items []T, key func(T) string, r pageRequest) (page []T, n
 	}
 	if len(items) > size {
 		items = items[:size]
-		nextToken = base64.RawURLEncoding.EncodeToString([]byte(tokenPrefix + key(items[size-1])))
+		nextToken = pageTokenAfter(key(items[size-1]))
 	}
 	return append([]T{}, items...), nextToken, nil
+}
+
+func pageTokenAfter(key string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(tokenPrefix + key))
+}
+
+// keyOfPageToken is the reverse of pageTokenAfter.
+func keyOfPageToken(token string) (key string, ok bool) {
+	text, err := base64.RawURLEncoding.DecodeString(token)
+	key, ok = strings.CutPrefix(string(text), tokenPrefix)
+	return key, ok && err == nil
 }
