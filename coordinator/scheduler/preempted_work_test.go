@@ -31,6 +31,7 @@ func TestPreemptedAttemptsAreNoDurations(t *testing.T) {
 			c.run(8 * time.Second)
 			c.submit("ann", "urgent", 2, nil)
 			c.run(0)
+			c.changeLeader() // while they are being stopped
 			c.obeyAll()
 			c.changeLeader()
 			j := c.st.Job(job)

@@ -27,6 +27,8 @@ type attemptEnd struct {
 	drained bool
 	// requeued: the task asked to be queued again, or made way for another job. No retry rule ends it.
 	requeued bool
+	// forJob is the job that it made way for; 0: none.
+	forJob uint64
 	// hostLost: the machine was lost or preempted.
 	hostLost bool
 	// startRecorded: the task was RUNNING. recordAttempt sets it.
@@ -91,7 +93,7 @@ func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 		return
 	}
 	e.status, e.uncharged, e.drained, e.hostLost = h.status, true, h.cause != haltDevice, h.cause == haltPreempt
-	e.requeued = isPreemptedFor(h.status)
+	e.forJob, e.requeued = h.forJob, h.forJob != 0
 	if h.cause != haltIdle {
 		return
 	}

@@ -30,6 +30,8 @@ const (
 type halt struct {
 	cause  haltCause
 	status string
+	// forJob is the job that the tasks make way for; 0: none.
+	forJob uint64
 	// set: the indexes that are stopped; nil: all of the lease.
 	set *sharding.Set
 	// earlier are the halts that this one has replaced, oldest first, where tasks are preempted for
@@ -43,8 +45,8 @@ func (h *halt) keepEarlier(old *halt) {
 	case old == nil:
 	case old.status == h.status:
 		h.earlier = old.earlier
-	case isPreemptedFor(old.status) || isPreemptedFor(h.status) || len(old.earlier) > 0:
-		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, set: old.set})
+	case old.forJob != 0 || h.forJob != 0 || len(old.earlier) > 0:
+		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, forJob: old.forJob, set: old.set})
 	}
 }
 
@@ -62,7 +64,7 @@ func (h *halt) snapshot() *journalv1.SnapshotHalt {
 	if h == nil {
 		return nil
 	}
-	m := &journalv1.SnapshotHalt{Cause: uint32(h.cause), Status: h.status}
+	m := &journalv1.SnapshotHalt{Cause: uint32(h.cause), Status: h.status, ForJob: h.forJob}
 	if h.set != nil {
 		m.Runs = h.set.AppendPacked(nil)
 	}
@@ -76,7 +78,7 @@ func readHalt(m *journalv1.SnapshotHalt) (*halt, error) {
 	if m == nil {
 		return nil, nil
 	}
-	h := &halt{cause: haltCause(m.GetCause()), status: m.GetStatus()}
+	h := &halt{cause: haltCause(m.GetCause()), status: m.GetStatus(), forJob: m.GetForJob()}
 	if m.GetCause() == 0 || h.cause > haltIdle {
 		return nil, fmt.Errorf("halt for cause %d", m.GetCause())
 	}

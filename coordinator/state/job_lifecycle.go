@@ -213,7 +213,7 @@ func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
 		h.status = hostReason(lc.workers.byNum[l.Worker].Name())
 	}
 	if waiting := lc.jobs.byID[op.GetForJob()]; waiting != nil {
-		h.status = preemptedForStatus(waiting)
+		h.status, h.forJob = preemptedForStatus(waiting), waiting.ID
 	}
 	if op.GetIdle() {
 		h.cause = haltIdle
@@ -251,7 +251,7 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 // haltMultiNode is haltLease for a lease of a multi-node job. It ends the whole attempt.
 func (lc *jobLifecycle) haltMultiNode(l *Lease, h halt) {
 	j := lc.jobs.writable(l.Job)
-	e := multiNodeEnd{status: h.status, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
+	e := multiNodeEnd{status: h.status, forJob: h.forJob, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
 	if h.cause == haltIdle && j.multiNode.Active() {
 		if j.reclaimed == nil {
 			j.reclaimed = new(sharding.Set)

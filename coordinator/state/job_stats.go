@@ -37,17 +37,17 @@ func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
 	return st.timedSaves, time.Duration(st.savingMS/st.timedSaves) * time.Millisecond
 }
 
-// countInterruption counts an attempt that was cut short and is retried, with its status reason, the
+// countInterruption counts an attempt that was cut short and is retried, with the job that it made way for or 0, the
 // task time that is repeated and its cost.
-func (st *jobStats) countInterruption(status string, us uint64, cost float64) {
+func (st *jobStats) countInterruption(forJob, us uint64, cost float64) {
 	if !st.countInterruptions {
 		return
 	}
 	st.interruptions++
 	st.repeatedUS += us
 	st.cost.repeated += cost
-	if job, ok := preemptedForJob(status); ok {
-		st.preempted, st.preemptedFor = st.preempted+1, job
+	if forJob != 0 {
+		st.preempted, st.preemptedFor = st.preempted+1, forJob
 	}
 }
 

@@ -187,7 +187,7 @@ func (t *leaseTable) sendHalt(l *Lease) {
 			return
 		}
 		r.Runs = set.AppendPacked(nil)
-		if isPreemptedFor(l.halt.status) {
+		if l.halt.forJob != 0 {
 			t.askBackUnstarted(l)
 		}
 	}

@@ -79,6 +79,8 @@ type multiNodeEnd struct {
 	final bool
 	// host: a machine was lost or preempted.
 	host bool
+	// forJob is the job that it makes way for; 0: none.
+	forJob uint64
 	// at is when it happened, in Unix milliseconds.
 	at int64
 }
@@ -166,7 +168,7 @@ func (m *MultiNode) snapshot() *journalv1.SnapshotGang {
 	return &journalv1.SnapshotGang{
 		Attempt: m.Attempt, Nodes: m.Nodes, Phase: uint32(m.Phase), Status: m.end.status, Reason: m.end.detail,
 		Uncharged: m.end.uncharged, Base: m.uncounted, Lost: m.lost, Since: m.Since, Exit: uint32(m.end.exit), Rank: m.end.rank, Final: m.end.final,
-		Passed: m.Passed, Host: m.end.host,
+		Passed: m.Passed, Host: m.end.host, ForJob: m.end.forJob,
 	}
 }
 

@@ -132,7 +132,7 @@ func shouldRetryMultiNode(j *Job) bool {
 	switch {
 	case j.cancel, e.final, e.status == reasonTimedOut, multi.Attempt >= math.MaxUint16:
 		return false
-	case isPreemptedFor(e.status):
+	case e.forJob != 0:
 		return true
 	case e.uncharged:
 		return multi.lost <= maxLost && retry.action(e.status, e.detail, e.exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
@@ -154,7 +154,7 @@ func countMultiNodeInterruption(j *Job) {
 		}
 	}
 	if ran {
-		j.countInterruption(j.multiNode.end.status, sum, j.cost.average(sum)) // ranks are on several nodes
+		j.countInterruption(j.multiNode.end.forJob, sum, j.cost.average(sum)) // ranks are on several nodes
 	}
 }
 
@@ -216,7 +216,7 @@ func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
 	j.multiNode = &MultiNode{
 		key:     multiNodeKey(j.Spec),
 		Attempt: m.GetAttempt(), Nodes: m.GetNodes(), Since: m.GetSince(), Passed: max(m.GetPassed(), 0), spec: j.Spec.GetMultiNode(), uncounted: m.GetBase(), lost: m.GetLost(),
-		end: multiNodeEnd{status: m.GetStatus(), detail: m.GetReason(), exit: uint16(m.GetExit()), rank: m.GetRank(), uncharged: m.GetUncharged(), final: m.GetFinal(), host: m.GetHost()},
+		end: multiNodeEnd{status: m.GetStatus(), detail: m.GetReason(), exit: uint16(m.GetExit()), rank: m.GetRank(), uncharged: m.GetUncharged(), final: m.GetFinal(), host: m.GetHost(), forJob: m.GetForJob()},
 	}
 	mn.setPhase(j, MultiNodePhase(m.GetPhase()))
 	return nil

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -26,25 +25,12 @@ func preemptedForStatus(j *Job) string {
 	return status
 }
 
-func isPreemptedFor(status string) bool { return strings.HasPrefix(status, reasonPreemptedFor) }
-
 // preemptedFor returns "job 81 of queue urgent" for such a status reason, and "" for any other.
 func preemptedFor(status string) string {
-	if !isPreemptedFor(status) {
+	if !strings.HasPrefix(status, reasonPreemptedFor) {
 		return ""
 	}
 	return strings.TrimPrefix(status, reasonPreempted+" for ")
-}
-
-// preemptedForJob returns 81 for such a status reason; false: it is another.
-func preemptedForJob(status string) (uint64, bool) {
-	rest, ok := strings.CutPrefix(status, reasonPreemptedFor)
-	if !ok {
-		return 0, false
-	}
-	id, _, _ := strings.Cut(rest, " ")
-	job, err := strconv.ParseUint(id, 10, 64)
-	return job, err == nil
 }
 
 // KeptRoom is room on a worker that is kept for a waiting job while tasks are preempted for it.
@@ -208,7 +194,7 @@ func (p *Preemptions) repeatedUS(j *Job, i uint64, attempt uint16, start int64, 
 // WasPreempted reports whether the attempt before that of a running task was stopped for another job.
 func (p *Preemptions) WasPreempted(t Task) bool {
 	if m := t.Job.multiNode; m != nil {
-		return isPreemptedFor(m.end.status)
+		return m.end.forJob != 0
 	}
 	if t.Lease.Attempt == 1 {
 		return false

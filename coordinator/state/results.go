@@ -183,7 +183,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	if shouldRetry(j, c, k, r, i, status, e) {
 		if e.hostLost {
 			us := rr.lostWork(j, w, i, r.attempt, e.start, e.durationUS)
-			j.countInterruption(status, us, j.costOf(w, i, us))
+			j.countInterruption(e.forJob, us, j.costOf(w, i, us))
 		}
 		r.setPhase(phaseWaiting)
 		// Retried tasks go to the front of the queue: ready is taken from

@@ -5083,7 +5083,9 @@ type SnapshotGang struct {
 	// The recorded elapsed part of its hold time, in milliseconds.
 	Passed int64 `protobuf:"varint,13,opt,name=passed,proto3" json:"passed,omitempty"`
 	// It is ending because a machine was lost or reclaimed.
-	Host          bool `protobuf:"varint,14,opt,name=host,proto3" json:"host,omitempty"`
+	Host bool `protobuf:"varint,14,opt,name=host,proto3" json:"host,omitempty"`
+	// The job that it makes way for.
+	ForJob        uint64 `protobuf:"varint,15,opt,name=for_job,json=forJob,proto3" json:"for_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5214,6 +5216,13 @@ func (x *SnapshotGang) GetHost() bool {
 		return x.Host
 	}
 	return false
+}
+
+func (x *SnapshotGang) GetForJob() uint64 {
+	if x != nil {
+		return x.ForJob
+	}
+	return 0
 }
 
 // SnapshotPacking has the measurements of a job with `gpu: auto`.
@@ -5685,7 +5694,9 @@ type SnapshotHalt struct {
 	// Runs: the tasks. Empty: the whole lease.
 	Runs []uint64 `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`
 	// Those that it has replaced, oldest first. They have no such list.
-	Earlier       []*SnapshotHalt `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	Earlier []*SnapshotHalt `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	// The job that the tasks make way for.
+	ForJob        uint64 `protobuf:"varint,5,opt,name=for_job,json=forJob,proto3" json:"for_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5746,6 +5757,13 @@ func (x *SnapshotHalt) GetEarlier() []*SnapshotHalt {
 		return x.Earlier
 	}
 	return nil
+}
+
+func (x *SnapshotHalt) GetForJob() uint64 {
+	if x != nil {
+		return x.ForJob
+	}
+	return 0
 }
 
 type SnapshotEnd struct {
@@ -6254,7 +6272,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06failed\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12!\n" +
 	"\trow_blobs\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\browBlobs\x12!\n" +
 	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\x12!\n" +
-	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\"\xca\x02\n" +
+	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\"\xe9\x02\n" +
 	"\fSnapshotGang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x14\n" +
@@ -6270,7 +6288,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04rank\x18\v \x01(\x04R\x04rank\x12\x14\n" +
 	"\x05final\x18\f \x01(\bR\x05final\x12\x16\n" +
 	"\x06passed\x18\r \x01(\x03R\x06passed\x12\x12\n" +
-	"\x04host\x18\x0e \x01(\bR\x04host\"\xef\x01\n" +
+	"\x04host\x18\x0e \x01(\bR\x04host\x12\x1d\n" +
+	"\afor_job\x18\x0f \x01(\x04B\x04\x80\xd3\x18\aR\x06forJob\"\xef\x01\n" +
 	"\x0fSnapshotPacking\x12\x1a\n" +
 	"\bmeasured\x18\x01 \x01(\rR\bmeasured\x12\x19\n" +
 	"\bpeak_mib\x18\x02 \x01(\x04R\apeakMib\x12\x19\n" +
@@ -6318,12 +6337,13 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04halt\x18\r \x01(\v2\x1f.volley.journal.v1.SnapshotHaltR\x04halt\x12\x14\n" +
 	"\x05spare\x18\x0e \x01(\x04R\x05spare\x12\x18\n" +
 	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\x12\x18\n" +
-	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"\x91\x01\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"\xb0\x01\n" +
 	"\fSnapshotHalt\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\rR\x05cause\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
 	"\x04runs\x18\x03 \x03(\x04R\x04runs\x12?\n" +
-	"\aearlier\x18\x04 \x03(\v2\x1f.volley.journal.v1.SnapshotHaltB\x04\x80\xd3\x18\aR\aearlier\"%\n" +
+	"\aearlier\x18\x04 \x03(\v2\x1f.volley.journal.v1.SnapshotHaltB\x04\x80\xd3\x18\aR\aearlier\x12\x1d\n" +
+	"\afor_job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x06forJob\"%\n" +
 	"\vSnapshotEnd\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\x04R\x06frames\"'\n" +
 	"\vImageDelete\x12\x18\n" +
