@@ -125,8 +125,8 @@ func checkDefinition(d *volleyv1.Definition) error {
 	return nil
 }
 
-// lookup finds NAME:REVISION.
-func (t *Definitions) lookup(id string) (*volleyv1.Definition, error) {
+// findByID finds NAME:REVISION.
+func (t *Definitions) findByID(id string) (*volleyv1.Definition, error) {
 	name, revision, ok := definition.ParseID(id)
 	if d := t.Get(name, revision); ok && d != nil {
 		return d, nil
@@ -135,16 +135,16 @@ func (t *Definitions) lookup(id string) (*volleyv1.Definition, error) {
 }
 
 func (t *Definitions) deregister(id string, now int64) (Result, error) {
-	d, err := t.lookup(id)
+	d, err := t.findByID(id)
 	if err != nil || d.GetDeregisteredAt() != 0 {
 		return Result{Existed: err == nil}, err
 	}
-	t.replace(d, func(d *volleyv1.Definition) { d.DeregisteredAt = max(now, 1) })
+	t.replaceWithChanged(d, func(d *volleyv1.Definition) { d.DeregisteredAt = max(now, 1) })
 	return Result{}, nil
 }
 
-// replace stores a changed copy of d.
-func (t *Definitions) replace(d *volleyv1.Definition, change func(*volleyv1.Definition)) {
+// replaceWithChanged stores a changed copy of d.
+func (t *Definitions) replaceWithChanged(d *volleyv1.Definition, change func(*volleyv1.Definition)) {
 	t.remove(d)
 	d = proto.CloneOf(d)
 	change(d)

@@ -52,8 +52,8 @@ func (er *eventRecorder) beginEntry(now int64) {
 // isSingle reports whether the job and its only task share their events.
 func isSingle(j *Job) bool { return j.Size == 1 && !j.Array && j.multiNode == nil }
 
-// add appends an event, and returns it for the rest of its fields.
-func (er *eventRecorder) add(j *Job, tasks sharding.Run, from, to volleyv1.JobState, attempt uint32) *Event {
+// appendEvent appends an event, and returns it for the rest of its fields.
+func (er *eventRecorder) appendEvent(j *Job, tasks sharding.Run, from, to volleyv1.JobState, attempt uint32) *Event {
 	if isSingle(j) {
 		tasks = sharding.Run{}
 	}
@@ -73,18 +73,18 @@ func unstartedState(l *Lease) volleyv1.JobState {
 	return stateStarting
 }
 
-// granted records that ready tasks were added to a lease, or that a queued lease has got its slot.
-func (er *eventRecorder) granted(j *Job, l *Lease, tasks *sharding.Set) {
+// tasksGranted records that ready tasks were added to a lease, or that a queued lease has got its slot.
+func (er *eventRecorder) tasksGranted(j *Job, l *Lease, tasks *sharding.Set) {
 	if l.queued {
 		return
 	}
 	for run := range tasks.Ranges() {
-		er.add(j, run, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+		er.appendEvent(j, run, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
 	}
 }
 
-// started records that the process of a task runs.
-func (er *eventRecorder) started(j *Job, l *Lease, i uint64) {
+// taskStarted records that the process of a task runs.
+func (er *eventRecorder) taskStarted(j *Job, l *Lease, i uint64) {
 	if n := len(er.events); n > 0 {
 		if e := &er.events[n-1]; e.Job == j.ID && e.To() == stateRunning && e.Worker == l.Worker && uint32(e.Attempt) == l.Attempt && e.Tasks.Count > 0 && e.Tasks.End() == i {
 			e.Tasks.Count++
@@ -93,9 +93,9 @@ func (er *eventRecorder) started(j *Job, l *Lease, i uint64) {
 	}
 	one := sharding.Run{First: i, Count: 1}
 	if l.queued {
-		er.add(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+		er.appendEvent(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
 	}
-	er.add(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
+	er.appendEvent(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
 }
 
 // attemptEnded records the end of an attempt, whose record r has its new phase. It is called for
@@ -118,10 +118,10 @@ func (er *eventRecorder) beginEndingRun(j *Job, l *Lease, i uint64, how attemptE
 	first, one, from := len(er.events), sharding.Run{First: i, Count: 1}, stateRunning
 	if !how.reported {
 		if l.queued {
-			er.add(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+			er.appendEvent(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
 		}
 		if how.ran {
-			er.add(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
+			er.appendEvent(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
 		} else {
 			from = stateStarting
 		}
@@ -136,28 +136,28 @@ func (er *eventRecorder) beginEndingRun(j *Job, l *Lease, i uint64, how attemptE
 		}
 	default:
 	}
-	end := er.add(j, one, from, to, l.Attempt)
+	end := er.appendEvent(j, one, from, to, l.Attempt)
 	end.Worker, end.exit, end.Reason = l.Worker, how.exit, reason
 	er.ending = endingRun{lease: l, next: i + 1, how: how, first: first}
 }
 
-// returned records that tasks have left a lease without having started.
-func (er *eventRecorder) returned(j *Job, l *Lease, tasks *sharding.Set, to volleyv1.JobState) {
+// tasksReturned records that tasks have left a lease without having started.
+func (er *eventRecorder) tasksReturned(j *Job, l *Lease, tasks *sharding.Set, to volleyv1.JobState) {
 	from := unstartedState(l)
 	if from == to {
 		return
 	}
 	for run := range tasks.Ranges() {
-		e := er.add(j, run, from, to, max(l.Attempt, 1)-1)
+		e := er.appendEvent(j, run, from, to, max(l.Attempt, 1)-1)
 		if e.Worker = l.Worker; to == stateFailed {
 			e.Reason = j.cancelReason
 		}
 	}
 }
 
-// becomeReady records that tasks which no lease holds may be granted. Call it before they are added
+// tasksBecomeReady records that tasks which no lease holds may be granted. Call it before they are added
 // to Job.ready.
-func (er *eventRecorder) becomeReady(j *Job, tasks *sharding.Set) {
+func (er *eventRecorder) tasksBecomeReady(j *Job, tasks *sharding.Set) {
 	if er.comparing == j {
 		return
 	}
@@ -165,33 +165,33 @@ func (er *eventRecorder) becomeReady(j *Job, tasks *sharding.Set) {
 		tasks = tasks.Clone()
 		tasks.Subtract(j.ready)
 	}
-	er.addSet(j, tasks, statePending, taskGroup{state: stateRunnable})
+	er.appendEventsOfSet(j, tasks, statePending, taskGroup{state: stateRunnable})
 }
 
-// becomesReady is becomeReady for one task.
-func (er *eventRecorder) becomesReady(j *Job, i uint64) {
+// taskBecomesReady is tasksBecomeReady for one task.
+func (er *eventRecorder) taskBecomesReady(j *Job, i uint64) {
 	if er.comparing != j && !j.ready.Contains(i) {
-		er.add(j, sharding.Run{First: i, Count: 1}, statePending, stateRunnable, uint32(j.attemptOf(i)))
+		er.appendEvent(j, sharding.Run{First: i, Count: 1}, statePending, stateRunnable, uint32(j.attemptOf(i)))
 	}
 }
 
-// failWaiting records that tasks which no lease holds fail. Call it before they are removed from
+// waitingTasksFail records that tasks which no lease holds fail. Call it before they are removed from
 // Job.ready.
-func (er *eventRecorder) failWaiting(j *Job, tasks *sharding.Set, reason string) {
+func (er *eventRecorder) waitingTasksFail(j *Job, tasks *sharding.Set, reason string) {
 	if er.comparing == j {
 		return
 	}
 	ready, pending := tasks.Clone(), tasks.Clone()
 	ready.Intersect(j.ready)
 	pending.Subtract(ready)
-	er.addSet(j, ready, stateRunnable, taskGroup{state: stateFailed, reason: reason})
-	er.addSet(j, pending, statePending, taskGroup{state: stateFailed, reason: reason})
+	er.appendEventsOfSet(j, ready, stateRunnable, taskGroup{state: stateFailed, reason: reason})
+	er.appendEventsOfSet(j, pending, statePending, taskGroup{state: stateFailed, reason: reason})
 }
 
-// addSet records that tasks have joined a group, with an event for each run whose last attempts agree.
-func (er *eventRecorder) addSet(j *Job, tasks *sharding.Set, from volleyv1.JobState, to taskGroup) {
+// appendEventsOfSet records that tasks have joined a group, with an event for each run whose last attempts agree.
+func (er *eventRecorder) appendEventsOfSet(j *Job, tasks *sharding.Set, from volleyv1.JobState, to taskGroup) {
 	for run, r := range alikeRuns(&j.taskRecords, tasks, to.hasRun) {
-		e := er.add(j, run, from, to.state, uint32(r.attempt))
+		e := er.appendEvent(j, run, from, to.state, uint32(r.attempt))
 		if e.Reason = to.reason; to.hasRun {
 			e.Reason = j.reasons[r.reason].status
 		}
@@ -226,16 +226,16 @@ func (er *eventRecorder) recordDifferences(j *Job, before taskStatesBefore) {
 		j.eventState = uint8(stateSubmitted)
 	}
 	if !j.terminal && (j.multiNode == nil || !j.multiNode.Done()) {
-		er.jobState(j) // a job begins before its tasks, and ends after them
+		er.recordJobState(j) // a job begins before its tasks, and ends after them
 	}
 	all := sharding.Run{Count: j.Size}
 	switch {
 	case before.groups != nil:
 	case len(j.chunks) == 0 && j.ready.Len() == j.Size: // most submits
-		er.add(j, all, stateSubmitted, stateRunnable, 0)
+		er.appendEvent(j, all, stateSubmitted, stateRunnable, 0)
 		return
 	case len(j.chunks) == 0 && j.ready.Empty() && j.failed == 0:
-		er.add(j, all, stateSubmitted, statePending, 0)
+		er.appendEvent(j, all, stateSubmitted, statePending, 0)
 		return
 	default:
 		before.groups = []taskGroup{{state: stateSubmitted, tasks: sharding.NewSet(all)}}
@@ -245,7 +245,7 @@ func (er *eventRecorder) recordDifferences(j *Job, before taskStatesBefore) {
 			if from.state != to.state {
 				moved := to.tasks.Clone()
 				moved.Intersect(from.tasks)
-				er.addSet(j, moved, from.state, to)
+				er.appendEventsOfSet(j, moved, from.state, to)
 			}
 		}
 	}
@@ -256,15 +256,15 @@ func (er *eventRecorder) multiNodeGranted(j *Job, leases *leaseTable) {
 	spare := sharding.NewSet(sharding.Run{Count: j.Size})
 	for id := range j.leases.all() {
 		l := leases.byID[id]
-		er.granted(j, l, l.remaining)
+		er.tasksGranted(j, l, l.remaining)
 		spare.Subtract(l.remaining)
 	}
-	er.addSet(j, spare, stateRunnable, taskGroup{state: statePending})
+	er.appendEventsOfSet(j, spare, stateRunnable, taskGroup{state: statePending})
 }
 
-// jobState records the state of an array or a multi-node job if it has changed. It is called when a
+// recordJobState records the state of an array or a multi-node job if it has changed. It is called when a
 // job ends, so that this comes before what follows from it, and at the end of every entry.
-func (er *eventRecorder) jobState(j *Job) {
+func (er *eventRecorder) recordJobState(j *Job) {
 	if isSingle(j) || er.comparing == j {
 		return
 	}
@@ -275,23 +275,23 @@ func (er *eventRecorder) jobState(j *Job) {
 	j.eventState = uint8(to)
 	if (from == stateRunnable || from == stateStarting) && to != stateStarting && er.hasStartedTask(j) {
 		if from == stateRunnable {
-			er.addJobEvent(j, from, stateStarting)
+			er.appendJobEvent(j, from, stateStarting)
 			from = stateStarting
 		}
 		if to != stateRunning {
-			er.addJobEvent(j, from, stateRunning)
+			er.appendJobEvent(j, from, stateRunning)
 			from = stateRunning
 		}
 	}
-	er.addJobEvent(j, from, to)
+	er.appendJobEvent(j, from, to)
 }
 
 func (er *eventRecorder) hasStartedTask(j *Job) bool {
 	return slices.ContainsFunc(er.events, func(e Event) bool { return e.Job == j.ID && e.To() == stateRunning })
 }
 
-func (er *eventRecorder) addJobEvent(j *Job, from, to volleyv1.JobState) {
-	e := er.add(j, sharding.Run{}, from, to, 0)
+func (er *eventRecorder) appendJobEvent(j *Job, from, to volleyv1.JobState) {
+	e := er.appendEvent(j, sharding.Run{}, from, to, 0)
 	e.extra = &eventExtra{counts: j.Counts()}
 	if j.multiNode != nil {
 		e.Attempt = uint16(min(j.multiNode.Attempt, math.MaxUint16))
@@ -301,12 +301,12 @@ func (er *eventRecorder) addJobEvent(j *Job, from, to volleyv1.JobState) {
 	}
 }
 
-// purged leaves the note that a job is gone.
-func (er *eventRecorder) purged(j *Job) {
+// jobPurged leaves the note that a job is gone.
+func (er *eventRecorder) jobPurged(j *Job) {
 	note := &struct { // one allocation
 		eventExtra
 		summary JobSummary
 	}{summary: SummaryOf(j)}
 	note.purged = &note.summary
-	er.add(j, sharding.Run{}, 0, 0, 0).extra = &note.eventExtra
+	er.appendEvent(j, sharding.Run{}, 0, 0, 0).extra = &note.eventExtra
 }

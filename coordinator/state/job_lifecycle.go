@@ -49,7 +49,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.countLive(j, -1)
 		lc.ended = append(lc.ended, j.ID)
 		lc.step.emit(JobEffect{Job: j.ID, Terminal: true})
-		lc.step.events.jobState(j)
+		lc.step.events.recordJobState(j)
 		lc.jobEnded(j)
 		return
 	}
@@ -169,7 +169,7 @@ func (lc *jobLifecycle) cancelTask(j *Job, i uint64, terminate bool) {
 
 // cancelWaiting cancels tasks that no lease holds.
 func (lc *jobLifecycle) cancelWaiting(j *Job, set *sharding.Set) {
-	lc.step.events.failWaiting(j, set, j.cancelReason)
+	lc.step.events.waitingTasksFail(j, set, j.cancelReason)
 	lc.cancelTasks(j, set)
 }
 
@@ -400,7 +400,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 				free = append(free, r.job)
 			}
 		}
-		lc.step.events.purged(j)
+		lc.step.events.jobPurged(j)
 		lc.jobs.remove(j)
 		purged++
 		lc.step.emit(ForgetEffect{Job: id})
@@ -478,7 +478,7 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 	}
 	free := lc.leases.unstarted(j)
 	if !j.hasTaskDeps() {
-		lc.step.events.becomeReady(j, free)
+		lc.step.events.tasksBecomeReady(j, free)
 		j.ready.Union(free)
 		return
 	}
@@ -503,7 +503,7 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 	}
 	failed.Intersect(free)
 	ok.Subtract(failed)
-	lc.step.events.becomeReady(j, ok)
+	lc.step.events.tasksBecomeReady(j, ok)
 	j.ready.Union(ok)
 	lc.dependencyFailed(j, failed)
 }
@@ -580,7 +580,7 @@ func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	case failed:
 		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
 	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0:
-		lc.step.events.becomesReady(j, i)
+		lc.step.events.taskBecomesReady(j, i)
 		j.ready.Add(i)
 	}
 }
@@ -615,7 +615,7 @@ func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
 	}
-	lc.step.events.failWaiting(j, hit, reasonDependency)
+	lc.step.events.waitingTasksFail(j, hit, reasonDependency)
 	j.ready.Subtract(hit)
 	j.depFailed.Union(hit)
 	j.failed += hit.Len()

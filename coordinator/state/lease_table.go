@@ -75,7 +75,7 @@ func (t *leaseTable) passSlotOn(l *Lease) {
 	if next := t.slotQueues.leave(l); next != nil {
 		j := t.jobs.writable(next.Job)
 		if next.running.Empty() {
-			t.step.events.granted(j, next, next.remaining)
+			t.step.events.tasksGranted(j, next, next.remaining)
 		}
 		t.changed(j, next)
 		t.step.emit(JobEffect{Job: next.Job})

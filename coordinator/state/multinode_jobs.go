@@ -184,7 +184,7 @@ func (mn *multiNodeJobs) cancel(j *Job) {
 	multi := j.multiNode
 	switch {
 	case multi.Phase == MultiNodeWaiting:
-		mn.step.events.failWaiting(j, sharding.NewSet(sharding.Run{Count: j.Size}), j.cancelReason)
+		mn.step.events.waitingTasksFail(j, sharding.NewSet(sharding.Run{Count: j.Size}), j.cancelReason)
 		j.ready.Reset()
 		j.cancelled.AddRange(0, j.Size)
 		j.failed = j.Size

@@ -92,8 +92,8 @@ func (p *Place) ChosenPool() string { return p.chosenPool }
 // choosePool restricts a copy of a place to one of its pools.
 func (p *Place) choosePool(pool string) { p.placeScope = &placeScope{p.nodes, p.image, p.queue, pool} }
 
-// pool is the one that was chosen, or that the job names; empty: neither.
-func (p *Place) pool() string { return cmp.Or(p.chosenPool, p.nodes.GetPool()) }
+// namedOrChosenPool is the one that was chosen, or that the job names; empty: neither.
+func (p *Place) namedOrChosenPool() string { return cmp.Or(p.chosenPool, p.nodes.GetPool()) }
 
 // Matches reports whether the worker may run the tasks.
 func (p *Place) Matches(w *Worker) bool {
@@ -136,8 +136,8 @@ func (p *Place) names(w *Worker) bool {
 // String describes the workers: "of pool a, in zone b, with label c=d". Empty: any.
 func (p *Place) String() string {
 	var parts []string
-	if p.pool() != "" {
-		parts = append(parts, "of pool "+p.pool())
+	if p.namedOrChosenPool() != "" {
+		parts = append(parts, "of pool "+p.namedOrChosenPool())
 	}
 	if p.nodes.GetZone() != "" {
 		parts = append(parts, "in zone "+p.nodes.GetZone())

@@ -64,8 +64,8 @@ func (p *Pool) Has(w *Worker) bool {
 	return named && hasLabels(w, labels)
 }
 
-// limit returns the most of a resource that its leases may hold; false: there is no limit.
-func (p *Pool) limit(r QuotaResource) (uint64, bool) {
+// limitOn returns the most of a resource that its leases may hold; false: there is no limit.
+func (p *Pool) limitOn(r QuotaResource) (uint64, bool) {
 	switch {
 	case r == QuotaCPUs && p.settings.MaxCpuMilli != nil:
 		return p.settings.GetMaxCpuMilli(), true

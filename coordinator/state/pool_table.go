@@ -68,7 +68,7 @@ func (t *PoolTable) Get(name string) *Pool {
 func (t *PoolTable) PoolOf(j *Job) string { return t.onlyPool(&j.Place) }
 
 func (t *PoolTable) onlyPool(p *Place) string {
-	if name := p.pool(); name != "" {
+	if name := p.namedOrChosenPool(); name != "" {
 		return name
 	}
 	switch pools := t.byQueue[p.queue]; len(pools) {
@@ -120,13 +120,13 @@ func (t *PoolTable) poolsWithNodeFor(j *Job, withoutDevices bool) []string {
 // hasWorkerFor reports whether tasks of the place may start on the worker in one of their pools.
 func (t *PoolTable) hasWorkerFor(p *Place, w *Worker) bool {
 	if pool := t.onlyPool(p); pool != "" {
-		return t.admits(p, pool, w)
+		return t.admitsTasks(p, pool, w)
 	}
 	return slices.ContainsFunc(t.byQueue[p.queue], func(pool string) bool { return t.StartsTasksOn(pool, w) })
 }
 
-// admits reports whether tasks of the place may start on the worker in the pool, limits aside.
-func (t *PoolTable) admits(p *Place, pool string, w *Worker) bool {
+// admitsTasks reports whether tasks of the place may start on the worker in the pool, limits aside.
+func (t *PoolTable) admitsTasks(p *Place, pool string, w *Worker) bool {
 	named, ofQueue := p.nodes.GetPool(), t.byQueue[p.queue]
 	switch {
 	case named != "" && pool != named, len(ofQueue) > 0 && !slices.Contains(ofQueue, pool):
@@ -149,7 +149,7 @@ func (t *PoolTable) StartsTasksOn(pool string, w *Worker) bool {
 
 // AdmitsLease reports whether a lease of the job could still be granted in its pool, limits aside.
 func (t *PoolTable) AdmitsLease(j *Job, l *Lease) bool {
-	return !t.InUse() && l.pool == BuiltInPool || t.admits(&j.Place, l.pool, t.workers.byNum[l.Worker])
+	return !t.InUse() && l.pool == BuiltInPool || t.admitsTasks(&j.Place, l.pool, t.workers.byNum[l.Worker])
 }
 
 // PoolOfEntry returns the pool that the field `pool` of a grant or a kept room of the job stands for.
@@ -206,13 +206,13 @@ func (t *PoolTable) List() (list []*volleyv1.PoolInfo) {
 		if len(p.settings.GetNodes())+len(p.settings.GetNodeLabels()) == 0 {
 			workers = startedIn[name] // there may be as many such pools as workers
 		}
-		list = append(list, t.describe(p, workers))
+		list = append(list, t.describePool(p, workers))
 	}
 	return list
 }
 
-// describe sums up those of the workers that belong to the pool.
-func (t *PoolTable) describe(p *Pool, workers []*Worker) *volleyv1.PoolInfo {
+// describePool sums up those of the workers that belong to the pool.
+func (t *PoolTable) describePool(p *Pool, workers []*Worker) *volleyv1.PoolInfo {
 	info := &volleyv1.PoolInfo{Pool: p.settings, Configured: p.configured, Queues: t.QueuesOf(p.Name())}
 	if used := t.usedIn(p.Name()); used != nil {
 		info.UsedCpuMilli, info.UsedGpuMilli = used[QuotaCPUs], used[QuotaGPUs]
@@ -254,7 +254,7 @@ func (t *PoolTable) yieldBounds(pool string, need quotaAmounts, yield func(Quota
 		return
 	}
 	for _, r := range [...]QuotaResource{QuotaCPUs, QuotaGPUs} {
-		most, limited := p.limit(r)
+		most, limited := p.limitOn(r)
 		if !limited || need[r] == 0 {
 			continue
 		}

@@ -41,10 +41,10 @@ func (f *QuotaForecast) CountStops() {
 
 // AddSlots counts n more slots of a lease; n may be negative.
 func (f *QuotaForecast) AddSlots(l *Lease, n int64) {
-	f.add(f.s.Job(l.Job), l.pool, slotAmounts(l), n)
+	f.countTasks(f.s.Job(l.Job), l.pool, slotAmounts(l), n)
 }
 
-func (f *QuotaForecast) add(j *Job, pool string, amounts quotaAmounts, n int64) {
+func (f *QuotaForecast) countTasks(j *Job, pool string, amounts quotaAmounts, n int64) {
 	addTo := func(of Subject) {
 		change := f.change[of]
 		change.add(amounts, uint64(n))
@@ -72,7 +72,7 @@ func (f *QuotaForecast) AddIfAllowed(j *Job, rooms ...KeptRoom) bool {
 			}
 		}
 	}
-	f.add(j, f.s.pools.PoolOf(j), need, 1)
+	f.countTasks(j, f.s.pools.PoolOf(j), need, 1)
 	return true
 }
 

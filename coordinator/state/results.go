@@ -362,7 +362,7 @@ func markRunning(j *Job, l *Lease, w *Worker, i uint64, step *applyContext) {
 		return
 	}
 	now := step.now
-	step.events.started(j, l, i)
+	step.events.taskStarted(j, l, i)
 	l.running.Add(i)
 	j.running++
 	c, k, r := j.writableRecord(i)
@@ -436,7 +436,7 @@ func (rr *resultRecorder) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) 
 	l.returnRequested.Subtract(runs)
 	j.leased -= runs.Len()
 	if j.multiNode != nil {
-		rr.step.events.returned(j, l, runs, statePending)
+		rr.step.events.tasksReturned(j, l, runs, statePending)
 		rr.returnRanks(j, l, runs)
 		return
 	}
@@ -449,8 +449,8 @@ func (rr *resultRecorder) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) 
 		cancelled.Intersect(j.killing)
 		back.Subtract(cancelled)
 	}
-	rr.step.events.returned(j, l, back, stateRunnable)
-	rr.step.events.returned(j, l, cancelled, stateFailed)
+	rr.step.events.tasksReturned(j, l, back, stateRunnable)
+	rr.step.events.tasksReturned(j, l, cancelled, stateFailed)
 	rr.lifecycle.cancelTasks(j, cancelled)
 	j.ready.Union(back)
 }

@@ -136,7 +136,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	s.step.events.beginEntry(s.step.now)
 	r, err := s.apply(e)
 	for _, j := range s.jobs.changing {
-		s.step.events.jobState(j)
+		s.step.events.recordJobState(j)
 	}
 	s.jobs.finishChanges()
 	switch {
@@ -314,7 +314,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
 	}
 	pool := PoolOfEntry(j, op.GetPool())
-	if !s.pools.admits(&j.Place, pool, w) {
+	if !s.pools.admitsTasks(&j.Place, pool, w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it may not start there in pool %s", j.ID, op.GetNodeId(), ErrConflict, pool)
 	}
 	set, err := sharding.ParsePacked(op.GetRuns())
@@ -364,7 +364,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if behind != nil {
 		s.leases.slotQueues.queueBehind(behind, l)
 	}
-	s.step.events.granted(j, l, set)
+	s.step.events.tasksGranted(j, l, set)
 	j.ready.Subtract(set)
 	l.remaining.Union(set)
 	j.setParallel(l, uint64(op.GetParallel()))
@@ -407,7 +407,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
 		case !j.Place.Matches(w):
 			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), cmp.Or(j.Place.String(), "that can run the job"))
-		case !s.pools.admits(&j.Place, pool, w):
+		case !s.pools.admitsTasks(&j.Place, pool, w):
 			return fail(ErrConflict, "it may not start on node %q in pool %s", m.GetNodeId(), pool)
 		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
 			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())

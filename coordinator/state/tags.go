@@ -57,9 +57,9 @@ func findTagged(s *State, kind volleyv1.ResourceKind, name string) (taggedResour
 			}}, nil
 		}
 	case volleyv1.ResourceKind_RESOURCE_KIND_DEFINITION:
-		d, err := s.definitions.lookup(name)
+		d, err := s.definitions.findByID(name)
 		return taggedResource{d.GetTags(), func(list []*volleyv1.Tag) error {
-			s.definitions.replace(d, func(d *volleyv1.Definition) { d.Tags = list })
+			s.definitions.replaceWithChanged(d, func(d *volleyv1.Definition) { d.Tags = list })
 			return nil
 		}}, err
 	case volleyv1.ResourceKind_RESOURCE_KIND_QUEUE:
