@@ -23,8 +23,8 @@ type certificateFiles struct {
 
 const rereadCertificate = time.Minute
 
-// get is tls.Config.GetCertificate. It fails only if the files have never been read.
-func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// getCertificate is tls.Config.GetCertificate. It fails only if the files have never been read.
+func (c *certificateFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cert != nil && time.Since(c.readAt) < rereadCertificate {
@@ -44,7 +44,7 @@ func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 
 // certifiedHost returns host if the certificate is valid for it, or else a name for which it is.
 func (c *certificateFiles) certifiedHost(host string) string {
-	if cert, err := c.get(nil); err == nil && cert.Leaf != nil && cert.Leaf.VerifyHostname(host) != nil {
+	if cert, err := c.getCertificate(nil); err == nil && cert.Leaf != nil && cert.Leaf.VerifyHostname(host) != nil {
 		for _, name := range cert.Leaf.DNSNames {
 			if !strings.HasPrefix(name, "*") {
 				return name

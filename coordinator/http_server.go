@@ -47,7 +47,7 @@ func listenHTTP(ctx context.Context, c *Config, advertise string) (*httpServer, 
 	h := &httpServer{log: c.Logger}
 	if c.HTTPCert != "" || c.HTTPKey != "" {
 		h.cert = &certificateFiles{certPath: c.HTTPCert, keyPath: c.HTTPKey, log: c.Logger}
-		if _, err := h.cert.get(nil); err != nil {
+		if _, err := h.cert.getCertificate(nil); err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +93,7 @@ func (h *httpServer) serve(ctx context.Context, metrics, aws http.Handler) {
 	}
 	l := netutil.LimitListener(h.listener, maxHTTPConns)
 	if h.cert != nil {
-		l = tls.NewListener(l, &tls.Config{GetCertificate: h.cert.get, MinVersion: tls.VersionTLS12})
+		l = tls.NewListener(l, &tls.Config{GetCertificate: h.cert.getCertificate, MinVersion: tls.VersionTLS12})
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() {

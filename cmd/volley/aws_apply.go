@@ -84,7 +84,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 		return usagef("give a TEMPLATE, or --delete with --stack NAME")
 	}
 	env := awsEnvOptions{region: o.region}
-	if err := env.complete(a.getenv); err != nil {
+	if err := env.checkAndFillDefaults(a.getenv); err != nil {
 		return err
 	}
 	values, err := o.parseValues()
@@ -110,7 +110,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	if err := checkMayApply(ctx, s); err != nil {
 		return err
 	}
-	if err := o.connect(ctx, s, env.region); err != nil {
+	if err := o.connectStack(ctx, s, env.region); err != nil {
 		return err
 	}
 	o.stack.Waiting = func(stack string) {
@@ -164,8 +164,8 @@ func parseNamedValues(flag string, pairs []string) (map[string]string, error) {
 	return values, nil
 }
 
-// connect lets the stack run the operations of AWS Batch here, over the session's connection. So it needs no --http and no key.
-func (o *awsApplyOptions) connect(ctx context.Context, s *session, region string) error {
+// connectStack lets the stack run the operations of AWS Batch here, over the session's connection. So it needs no --http and no key.
+func (o *awsApplyOptions) connectStack(ctx context.Context, s *session, region string) error {
 	settings, err := s.Aws().Settings(ctx)
 	if err != nil {
 		return err

@@ -43,8 +43,8 @@ func (o *awsEnvOptions) register(c *cobra.Command) {
 	completeWords(c, "shell", shells)
 }
 
-// complete checks the flags and fills in the defaults that the environment has.
-func (o *awsEnvOptions) complete(getenv func(string) string) error {
+// checkAndFillDefaults checks the flags and fills in the defaults that the environment has.
+func (o *awsEnvOptions) checkAndFillDefaults(getenv func(string) string) error {
 	byLogin := map[string]string{"fish": "fish", "pwsh": "powershell"}[filepath.Base(getenv("SHELL"))]
 	o.shell, o.region = cmp.Or(o.shell, byLogin, "sh"), cmp.Or(o.region, getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), "us-east-1")
 	if !slices.Contains([]string{"sh", "bash", "zsh", "fish", "powershell"}, o.shell) {
@@ -81,8 +81,8 @@ const (
 	startDevWithHTTP = "start `volley dev --http 127.0.0.1:7481` here, and leave it running"
 )
 
-// script returns the lines that make AWS clients use a key.
-func (o *awsEnvOptions) script(keyID, secret string) string {
+// shellLines returns the lines that make AWS clients use a key.
+func (o *awsEnvOptions) shellLines(keyID, secret string) string {
 	set := [][2]string{{"AWS_ENDPOINT_URL", o.url}}
 	ofServices := []string{"AWS_ENDPOINT_URL_BATCH", "AWS_ENDPOINT_URL_CLOUDWATCH_LOGS", "AWS_ENDPOINT_URL_STS"}
 	unset := []string{"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION"} // they belong to another key
@@ -170,7 +170,7 @@ it prints an address that does not exist.`,
 		Example: "  eval \"$(volley aws env)\"\n  volley aws env --shell fish | source\n  volley aws env --shell powershell | Invoke-Expression",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.complete(a.getenv); err != nil {
+			if err := o.checkAndFillDefaults(a.getenv); err != nil {
 				return err
 			}
 			err := printPersonalAwsEnv(cmd.Context(), a, o)
@@ -200,7 +200,7 @@ func printPersonalAwsEnv(ctx context.Context, a *app, o awsEnvOptions) error {
 		if at := r.GetKey().GetExpiresAt(); at != 0 && a.terminal(a.err) {
 			fmt.Fprintf(a.err, "the key is valid until %s\n", render.Time(at))
 		}
-		_, err = fmt.Fprint(a.out, o.script(r.GetKey().GetId(), r.GetSecret()))
+		_, err = fmt.Fprint(a.out, o.shellLines(r.GetKey().GetId(), r.GetSecret()))
 		return err
 	})
 	if client.Kind(err) == client.Unreachable && errors.Is(err, fs.ErrNotExist) && a.addr() == "" { // there is no state directory

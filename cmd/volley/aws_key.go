@@ -81,7 +81,7 @@ func createAwsKey(ctx context.Context, a *app, key *volleyv1.AwsKey, secret stri
 	if ttl != 0 && ttl < time.Second {
 		return usagef("--ttl %v: want at least 1s", ttl)
 	}
-	if err := env.complete(a.getenv); err != nil {
+	if err := env.checkAndFillDefaults(a.getenv); err != nil {
 		return err
 	}
 	for _, group := range key.GetLeads() {
@@ -117,7 +117,7 @@ func createAwsKey(ctx context.Context, a *app, key *volleyv1.AwsKey, secret stri
 			until = render.Time(made.GetExpiresAt())
 		}
 		fmt.Fprintf(a.err, "key %s: for %s/%s, until %s\n", made.GetId(), made.GetRole(), made.GetUser(), until)
-		_, err = fmt.Fprint(a.out, env.script(made.GetId(), r.GetSecret()))
+		_, err = fmt.Fprint(a.out, env.shellLines(made.GetId(), r.GetSecret()))
 		return err
 	})
 }

@@ -50,7 +50,7 @@ them to EventBridge; the id for --after is "volley-id" there.`,
 			if err := o.checkFormat(a); err != nil {
 				return err
 			}
-			req, err := o.request(time.Now(), cmd.Flags().Changed("since"))
+			req, err := o.listRequest(time.Now(), cmd.Flags().Changed("since"))
 			if err != nil {
 				return err
 			}
@@ -85,13 +85,13 @@ func (o *eventsOptions) checkFormat(a *app) error {
 		return usagef("--ranges: AWS Batch has an event for each task: use -o json")
 	}
 	aws := awsEnvOptions{region: o.region}
-	err := aws.complete(a.getenv)
+	err := aws.checkAndFillDefaults(a.getenv)
 	o.region = aws.region
 	return err
 }
 
-// request validates the flags and converts them.
-func (o *eventsOptions) request(now time.Time, hasSince bool) (*volleyv1.ListEventsRequest, error) {
+// listRequest validates the flags and converts them.
+func (o *eventsOptions) listRequest(now time.Time, hasSince bool) (*volleyv1.ListEventsRequest, error) {
 	states, err := parseStates(o.states)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 func TestOnlyNewEventsNeedNoClock(t *testing.T) {
 	t.Parallel()
 	var o eventsOptions
-	if req, err := o.request(time.Now().Add(time.Hour), true); err != nil || req.GetSince() != 0 || !o.onlyNew {
+	if req, err := o.listRequest(time.Now().Add(time.Hour), true); err != nil || req.GetSince() != 0 || !o.onlyNew {
 		t.Errorf("--since 0s asks for %v, %v", req, err)
 	}
 }

@@ -43,8 +43,8 @@ type awsJobCompleter struct {
 	images  image.Resolver
 }
 
-// complete changes a spec that has not been validated yet.
-func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) error {
+// completeSpec changes a spec that has not been validated yet.
+func (c *awsJobCompleter) completeSpec(ctx context.Context, spec *volleyv1.JobSpec) error {
 	aws := spec.GetAws()
 	if aws == nil {
 		return c.completeJobFile(ctx, spec)

@@ -54,9 +54,9 @@ func newEventReader(e Engine, log *eventlog.Log, who caller, req *volleyv1.ListE
 	return r, nil
 }
 
-// open resolves the job and checks the position. Its view also makes sure that this coordinator leads, and
+// resolveRequest resolves the job and checks the position. Its view also makes sure that this coordinator leads, and
 // so has all events that another has sent.
-func (r *eventReader) open(ctx context.Context) error {
+func (r *eventReader) resolveRequest(ctx context.Context) error {
 	ended, err := r.resolveJob(ctx)
 	if err != nil {
 		return err
@@ -97,8 +97,8 @@ func (r *eventReader) hasEnded(st *state.State) bool {
 	return r.query.Job != 0 && (&followCall{job: r.query.Job, task: r.task}).ended(st)
 }
 
-// next returns the next response, and whether another can be made at once.
-func (r *eventReader) next(ctx context.Context) (response *volleyv1.ListEventsResponse, more bool, err error) {
+// nextResponse returns the next response, and whether another can be made at once.
+func (r *eventReader) nextResponse(ctx context.Context) (response *volleyv1.ListEventsResponse, more bool, err error) {
 	page, err := r.log.Read(r.query, r.buffer)
 	if err != nil {
 		return nil, false, r.goneError(page.DroppedUntil)
@@ -116,7 +116,7 @@ func (r *eventReader) next(ctx context.Context) (response *volleyv1.ListEventsRe
 	if len(entries) == 0 && !mayHaveEnded {
 		return response, page.More, nil
 	}
-	jobs, nodes, ended, err := r.lookUp(ctx, entries)
+	jobs, nodes, ended, err := r.lookUpJobsAndNodes(ctx, entries)
 	if err != nil {
 		return nil, false, err
 	}
@@ -155,8 +155,8 @@ func (r *eventReader) selectEntries(entries []eventlog.Entry) []eventlog.Entry {
 	return selected
 }
 
-// lookUp returns the jobs of the entries and the names of their workers, and the result of hasEnded.
-func (r *eventReader) lookUp(ctx context.Context, entries []eventlog.Entry) (jobs map[uint64]*eventJob, nodes map[uint32]string, ended bool, err error) {
+// lookUpJobsAndNodes returns the jobs of the entries and the names of their workers, and the result of hasEnded.
+func (r *eventReader) lookUpJobsAndNodes(ctx context.Context, entries []eventlog.Entry) (jobs map[uint64]*eventJob, nodes map[uint32]string, ended bool, err error) {
 	jobs, nodes = map[uint64]*eventJob{}, map[uint32]string{}
 	for i := range entries {
 		if e := &entries[i]; jobs[e.Job] == nil {

@@ -43,14 +43,14 @@ func (s *eventService) ListEvents(req *volleyv1.ListEventsRequest, stream grpc.S
 	}
 	ctx, end := s.beginCall(stream.Context(), r)
 	defer end()
-	if err := r.open(ctx); err != nil {
+	if err := r.resolveRequest(ctx); err != nil {
 		return err
 	}
 	if req.GetFollow() && r.query.Job != 0 {
 		defer s.followers.begin(r.query.Job, r.task)()
 	}
 	for {
-		response, more, err := r.next(ctx)
+		response, more, err := r.nextResponse(ctx)
 		if err != nil {
 			return causeOr(ctx, err)
 		}

@@ -139,12 +139,12 @@ func TestEventsOfPurgedJobs(t *testing.T) {
 	for user, reason := range map[string]string{"ann": "enough", "sam": ""} {
 		r, err := newEventReader(c.engine, c.log, caller{user: user, role: pki.Submitter, certified: true}, &volleyv1.ListEventsRequest{JobId: "1"})
 		if err == nil {
-			err = r.open(c.Ctx)
+			err = r.resolveRequest(c.Ctx)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, _, err := r.next(c.Ctx)
+		m, _, err := r.nextResponse(c.Ctx)
 		if err != nil || eventTexts(m.GetEvents()) != "1 RUNNABLE, 1 FAILED" {
 			t.Fatalf("%s: %v, %v", user, m, err)
 		}
@@ -167,14 +167,14 @@ func TestEventsThatAreGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, _, err := slow.next(c.Ctx)
+	m, _, err := slow.nextResponse(c.Ctx)
 	if err != nil || m.GetMissingUntil() != 0 {
 		t.Fatalf("%v, %v", m, err)
 	}
 	for range 4 {
 		c.submit(single("later"))
 	}
-	_, _, err = slow.next(c.Ctx)
+	_, _, err = slow.nextResponse(c.Ctx)
 	wantStatus(t, err, codes.OutOfRange, "too slow")
 	for _, last := range client.New(c.Conn).Events(c.Ctx, &volleyv1.ListEventsRequest{After: m.GetPosition()}) {
 		err = last

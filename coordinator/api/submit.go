@@ -185,7 +185,7 @@ func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who caller, key s
 // prepareEntry checks a job and returns its journal entry, without the idempotency key.
 func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, error) {
 	spec := req.GetSpec()
-	if err := s.aws.complete(ctx, spec); err != nil {
+	if err := s.aws.completeSpec(ctx, spec); err != nil {
 		return nil, err
 	}
 	from, err := s.resolveCheckpoint(ctx, spec)
@@ -350,7 +350,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 
 // PlanJob implements JobService.
 func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
-	if err := s.aws.complete(ctx, req.GetSpec()); err != nil {
+	if err := s.aws.completeSpec(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
 	if _, err := s.resolveCheckpoint(ctx, req.GetSpec()); err != nil {

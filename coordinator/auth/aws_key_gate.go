@@ -40,7 +40,7 @@ func (g *AwsKeyGate) Unary(ctx context.Context, req any, info *grpc.UnaryServerI
 	if !ok {
 		return next(ctx, req)
 	}
-	c, err := g.admit(ctx, info.FullMethod, id, from)
+	c, err := g.authenticateKey(ctx, info.FullMethod, id, from)
 	var resp any
 	if err == nil {
 		resp, err = next(context.WithValue(ctx, contextKey{}, &callState{caller: c}), req)
@@ -57,7 +57,7 @@ func (g *AwsKeyGate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServ
 	if !ok {
 		return next(srv, ss)
 	}
-	c, err := g.admit(ss.Context(), info.FullMethod, id, from)
+	c, err := g.authenticateKey(ss.Context(), info.FullMethod, id, from)
 	if err == nil {
 		err = next(srv, &authorizedStream{ServerStream: ss, ctx: context.WithValue(ss.Context(), contextKey{}, &callState{caller: c})})
 	}
@@ -67,8 +67,8 @@ func (g *AwsKeyGate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServ
 	return err
 }
 
-// admit returns the caller that a key stands for. With an error it returns as much as is known, for the audit log.
-func (g *AwsKeyGate) admit(ctx context.Context, method, id, from string) (Caller, error) {
+// authenticateKey returns the caller that a key stands for. With an error it returns as much as is known, for the audit log.
+func (g *AwsKeyGate) authenticateKey(ctx context.Context, method, id, from string) (Caller, error) {
 	c := Caller{Identity: pki.Identity{Serial: truncate(id)}, From: truncate(from)}
 	// Without an Authorizer the caller has the token, and can only lose rights here.
 	if outer, ok := ctx.Value(contextKey{}).(*callState); ok {

@@ -27,10 +27,10 @@ type environmentOperations struct{ api *clients }
 
 func (o environmentOperations) operations() map[string]operation {
 	return map[string]operation{
-		"CreateComputeEnvironment":    jsonOperation(o.create),
-		"UpdateComputeEnvironment":    jsonOperation(o.update),
-		"DeleteComputeEnvironment":    jsonOperation(o.delete),
-		"DescribeComputeEnvironments": jsonOperation(o.describe),
+		"CreateComputeEnvironment":    jsonOperation(o.createComputeEnvironment),
+		"UpdateComputeEnvironment":    jsonOperation(o.updateComputeEnvironment),
+		"DeleteComputeEnvironment":    jsonOperation(o.deleteComputeEnvironment),
+		"DescribeComputeEnvironments": jsonOperation(o.describeComputeEnvironments),
 	}
 }
 
@@ -62,7 +62,7 @@ type createEnvironmentRequest struct {
 	Tags  map[string]string `json:"tags"`
 }
 
-func (o environmentOperations) create(ctx context.Context, call *Call, request *withOthers[createEnvironmentRequest]) (_ *environmentNames, err error) {
+func (o environmentOperations) createComputeEnvironment(ctx context.Context, call *Call, request *withOthers[createEnvironmentRequest]) (_ *environmentNames, err error) {
 	r := &request.known
 	if err := checkResourceName("computeEnvironmentName", r.Name); err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ type updateEnvironmentRequest struct {
 	Context          *string                   `json:"context"`
 }
 
-func (o environmentOperations) update(ctx context.Context, call *Call, request *withOthers[updateEnvironmentRequest]) (*environmentNames, error) {
+func (o environmentOperations) updateComputeEnvironment(ctx context.Context, call *Call, request *withOthers[updateEnvironmentRequest]) (*environmentNames, error) {
 	r := &request.known
 	// What only a creation sets is ignored.
 	removeFieldsOf[createEnvironmentRequest](request.others)
@@ -187,8 +187,8 @@ type deleteEnvironmentRequest struct {
 	Environment string `json:"computeEnvironment"`
 }
 
-// delete succeeds for an environment that does not exist, so that it can be repeated.
-func (o environmentOperations) delete(ctx context.Context, _ *Call, r *deleteEnvironmentRequest) (none struct{}, err error) {
+// deleteComputeEnvironment succeeds for an environment that does not exist, so that it can be repeated.
+func (o environmentOperations) deleteComputeEnvironment(ctx context.Context, _ *Call, r *deleteEnvironmentRequest) (none struct{}, err error) {
 	if r.Environment == "" {
 		return none, clientError("computeEnvironment is required")
 	}
@@ -253,7 +253,7 @@ type environmentDetail struct {
 	UUID          string            `json:"uuid"`
 }
 
-func (o environmentOperations) describe(ctx context.Context, call *Call, r *describeEnvironmentsRequest) (*describeEnvironmentsResponse, error) {
+func (o environmentOperations) describeComputeEnvironments(ctx context.Context, call *Call, r *describeEnvironmentsRequest) (*describeEnvironmentsResponse, error) {
 	pools, err := listPools(ctx, o.api)
 	if err != nil {
 		return nil, err

@@ -95,11 +95,11 @@ type consumableOperations struct{ api *clients }
 
 func (o consumableOperations) operations() map[string]operation {
 	return map[string]operation{
-		"CreateConsumableResource":     jsonOperation(o.create),
-		"DescribeConsumableResource":   jsonOperation(o.describe),
-		"ListConsumableResources":      jsonOperation(o.list),
-		"UpdateConsumableResource":     jsonOperation(o.update),
-		"DeleteConsumableResource":     jsonOperation(o.delete),
+		"CreateConsumableResource":     jsonOperation(o.createConsumableResource),
+		"DescribeConsumableResource":   jsonOperation(o.describeConsumableResource),
+		"ListConsumableResources":      jsonOperation(o.listConsumableResources),
+		"UpdateConsumableResource":     jsonOperation(o.updateConsumableResource),
+		"DeleteConsumableResource":     jsonOperation(o.deleteConsumableResource),
 		"ListJobsByConsumableResource": jsonOperation(o.listJobs),
 	}
 }
@@ -129,8 +129,8 @@ func (o consumableOperations) lookUp(ctx context.Context, r consumableRequest) (
 	return o.listLimits(ctx, limitName(awsid.Name(awsid.ConsumableResource, r.Resource)))
 }
 
-// find is lookUp for a resource that must exist.
-func (o consumableOperations) find(ctx context.Context, r consumableRequest) (consumable, error) {
+// findConsumable is lookUp for a resource that must exist.
+func (o consumableOperations) findConsumable(ctx context.Context, r consumableRequest) (consumable, error) {
 	list, err := o.lookUp(ctx, r)
 	if err != nil {
 		return consumable{}, err
@@ -155,7 +155,7 @@ type createConsumableRequest struct {
 	Tags          map[string]string `json:"tags"`
 }
 
-func (o consumableOperations) create(ctx context.Context, call *Call, r *createConsumableRequest) (none consumableNames, err error) {
+func (o consumableOperations) createConsumableResource(ctx context.Context, call *Call, r *createConsumableRequest) (none consumableNames, err error) {
 	if !consumableNameRE.MatchString(r.Name) {
 		return none, clientError("consumableResourceName %.200q must have 1 to 128 letters, digits, '-' and '_'", r.Name)
 	}
@@ -187,8 +187,8 @@ type consumableDetail struct {
 	Tags              map[string]string `json:"tags"`
 }
 
-func (o consumableOperations) describe(ctx context.Context, call *Call, r *consumableRequest) (*consumableDetail, error) {
-	c, err := o.find(ctx, *r)
+func (o consumableOperations) describeConsumableResource(ctx context.Context, call *Call, r *consumableRequest) (*consumableDetail, error) {
+	c, err := o.findConsumable(ctx, *r)
 	if err != nil {
 		return nil, err
 	}
@@ -233,7 +233,7 @@ type listConsumablesResponse struct {
 	NextToken string              `json:"nextToken,omitempty"`
 }
 
-func (o consumableOperations) list(ctx context.Context, call *Call, r *filteredRequest) (response listConsumablesResponse, err error) {
+func (o consumableOperations) listConsumableResources(ctx context.Context, call *Call, r *filteredRequest) (response listConsumablesResponse, err error) {
 	const byName = "CONSUMABLE_RESOURCE_NAME"
 	filters, err := r.filterValues(byName)
 	if err != nil {
@@ -268,7 +268,7 @@ type updateConsumableResponse struct {
 	TotalQuantity int64 `json:"totalQuantity"`
 }
 
-func (o consumableOperations) update(ctx context.Context, call *Call, r *updateConsumableRequest) (_ *updateConsumableResponse, err error) {
+func (o consumableOperations) updateConsumableResource(ctx context.Context, call *Call, r *updateConsumableRequest) (_ *updateConsumableResponse, err error) {
 	if r.Operation, err = parseEnum("operation", cmp.Or(r.Operation, "SET"), "SET", "ADD", "REMOVE"); err != nil {
 		return nil, err
 	}
@@ -279,7 +279,7 @@ func (o consumableOperations) update(ctx context.Context, call *Call, r *updateC
 		return nil, err
 	}
 	for { // each repetition means that another change has succeeded
-		c, err := o.find(ctx, r.consumableRequest)
+		c, err := o.findConsumable(ctx, r.consumableRequest)
 		if err != nil {
 			return nil, err
 		}
@@ -321,8 +321,8 @@ func (o consumableOperations) tryUpdate(ctx context.Context, c consumable, r *up
 	return total, err
 }
 
-// delete succeeds for a resource that is gone, so that a client may repeat it.
-func (o consumableOperations) delete(ctx context.Context, _ *Call, r *consumableRequest) (none struct{}, err error) {
+// deleteConsumableResource succeeds for a resource that is gone, so that a client may repeat it.
+func (o consumableOperations) deleteConsumableResource(ctx context.Context, _ *Call, r *consumableRequest) (none struct{}, err error) {
 	list, err := o.lookUp(ctx, *r)
 	if err != nil || len(list) == 0 {
 		return none, err
@@ -369,7 +369,7 @@ func (o consumableOperations) listJobs(ctx context.Context, call *Call, r *consu
 	if err != nil {
 		return nil, err
 	}
-	c, err := o.find(ctx, r.consumableRequest)
+	c, err := o.findConsumable(ctx, r.consumableRequest)
 	if err != nil {
 		return nil, err
 	}

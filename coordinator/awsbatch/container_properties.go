@@ -201,8 +201,8 @@ func mergeByKey[E any](base, over []E, key func(E) string) []E {
 	return out
 }
 
-// resources returns what the container asks for. What it does not name is 0.
-func (c *containerProperties) resources() (*volleyv1.Resources, error) {
+// nativeResources returns what the container asks for. What it does not name is 0.
+func (c *containerProperties) nativeResources() (*volleyv1.Resources, error) {
 	r := &volleyv1.Resources{}
 	var given []resourceRequirement
 	if c.Vcpus != nil {
@@ -233,8 +233,8 @@ func (c *containerProperties) resources() (*volleyv1.Resources, error) {
 	return r, nil
 }
 
-// env returns the variables without those that a secret replaces, as in ECS.
-func (c *containerProperties) env() (env []*volleyv1.EnvVar) {
+// nativeEnv returns the variables without those that a secret replaces, as in ECS.
+func (c *containerProperties) nativeEnv() (env []*volleyv1.EnvVar) {
 	secret := make(map[string]bool, len(c.Secrets))
 	for _, s := range c.Secrets {
 		secret[s.Name] = true
@@ -247,8 +247,8 @@ func (c *containerProperties) env() (env []*volleyv1.EnvVar) {
 	return env
 }
 
-// unsupported names what Volley cannot give to this container, and the remedy, or returns "".
-func (c *containerProperties) unsupported() string {
+// unsupportedReason names what Volley cannot give to this container, and the remedy, or returns "".
+func (c *containerProperties) unsupportedReason() string {
 	const remedy = "mount the file system on the nodes, and name that directory in host.sourcePath"
 	mounted := map[string]int{}
 	for _, m := range c.MountPoints {
@@ -274,8 +274,8 @@ func (c *containerProperties) unsupported() string {
 	return ""
 }
 
-// container returns the native container, whose image has only a name.
-func (c *containerProperties) container() (*volleyv1.Container, error) {
+// nativeContainer returns the native container, whose image has only a name.
+func (c *containerProperties) nativeContainer() (*volleyv1.Container, error) {
 	if c.Image == "" {
 		return nil, clientError("containerProperties must contain image")
 	}
@@ -291,12 +291,12 @@ func (c *containerProperties) container() (*volleyv1.Container, error) {
 		out.User = user
 	}
 	var err error
-	out.Mounts, err = c.mounts()
+	out.Mounts, err = c.nativeMounts()
 	return out, err
 }
 
-// mounts returns the mounts in an order in which none hides another.
-func (c *containerProperties) mounts() ([]*volleyv1.Mount, error) {
+// nativeMounts returns the mounts in an order in which none hides another.
+func (c *containerProperties) nativeMounts() ([]*volleyv1.Mount, error) {
 	sources := make(map[string]string, len(c.Volumes))
 	for _, v := range c.Volumes {
 		if source := v.Host.SourcePath; source != "" && !path.IsAbs(source) {
@@ -321,7 +321,7 @@ func (c *containerProperties) mounts() ([]*volleyv1.Mount, error) {
 		}
 		size := int64(t.Size) * mebibyte
 		if size == 0 { // a mount without a size is on disk
-			r, _ := c.resources() // the job is refused for that error later
+			r, _ := c.nativeResources() // the job is refused for that error later
 			size = r.GetMemoryBytes()
 		}
 		mounts = append(mounts, &volleyv1.Mount{Target: t.ContainerPath, SizeBytes: size, ReadOnly: slices.Contains(t.MountOptions, "ro")})
@@ -342,7 +342,7 @@ func (c *containerProperties) mounts() ([]*volleyv1.Mount, error) {
 	return mounts, nil
 }
 
-func (c *containerProperties) ulimits() (list []*volleyv1.Ulimit) {
+func (c *containerProperties) nativeUlimits() (list []*volleyv1.Ulimit) {
 	for _, u := range mergeByKey(nil, c.Ulimits, func(u ulimit) string { return u.Name }) {
 		list = append(list, &volleyv1.Ulimit{Name: u.Name, Soft: u.SoftLimit, Hard: u.HardLimit})
 	}

@@ -64,7 +64,7 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refusal = refuseService(sig.service)
 	}
 	if refusal == nil {
-		response, err := e.answer(r, &sig, requestID)
+		response, err := e.authenticateAndInvoke(r, &sig, requestID)
 		if err == nil {
 			p.write(w, http.StatusOK, response)
 			reuseResponse(response)
@@ -82,8 +82,8 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.writeError(w, requestID, refusal)
 }
 
-// answer authenticates a request and runs its operation.
-func (e *Endpoint) answer(r *http.Request, sig *signature, requestID string) ([]byte, error) {
+// authenticateAndInvoke authenticates a request and runs its operation.
+func (e *Endpoint) authenticateAndInvoke(r *http.Request, sig *signature, requestID string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), signer{}, signer{keyID: sig.keyID, from: r.RemoteAddr}), CallTimeout)
 	defer cancel()
 	// The key is looked up first, so that strangers cannot fill the memory with bodies.

@@ -29,9 +29,9 @@ type definitionOperations struct{ api *clients }
 
 func (o definitionOperations) operations() map[string]operation {
 	return map[string]operation{
-		"RegisterJobDefinition":   jsonOperation(o.register),
-		"DescribeJobDefinitions":  jsonOperation(o.describe),
-		"DeregisterJobDefinition": jsonOperation(o.deregister),
+		"RegisterJobDefinition":   jsonOperation(o.registerJobDefinition),
+		"DescribeJobDefinitions":  jsonOperation(o.describeJobDefinitions),
+		"DeregisterJobDefinition": jsonOperation(o.deregisterJobDefinition),
 	}
 }
 
@@ -52,7 +52,7 @@ func namesOfDefinition(call *Call, d *volleyv1.Definition) definitionNames {
 	return definitionNames{Name: d.GetName(), ARN: call.ARN(awsid.JobDefinition, definition.ID(d)), Revision: d.GetRevision()}
 }
 
-func (o definitionOperations) register(ctx context.Context, call *Call, r *registerDefinitionRequest) (names definitionNames, err error) {
+func (o definitionOperations) registerJobDefinition(ctx context.Context, call *Call, r *registerDefinitionRequest) (names definitionNames, err error) {
 	if !definitionNameRE.MatchString(r.Name) {
 		return names, clientError("Job definition name should match valid pattern: %.200q must have 1 to 128 letters, digits, '-' and '_', and begin with a letter or digit", r.Name)
 	}
@@ -70,8 +70,8 @@ type deregisterDefinitionRequest struct {
 	Definition string `json:"jobDefinition"`
 }
 
-// deregister accepts a revision that does not exist: clients repeat it as clean-up, and it may have been purged.
-func (o definitionOperations) deregister(ctx context.Context, _ *Call, r *deregisterDefinitionRequest) (none struct{}, err error) {
+// deregisterJobDefinition accepts a revision that does not exist: clients repeat it as clean-up, and it may have been purged.
+func (o definitionOperations) deregisterJobDefinition(ctx context.Context, _ *Call, r *deregisterDefinitionRequest) (none struct{}, err error) {
 	id := awsid.Name(awsid.JobDefinition, r.Definition)
 	if _, revision, ok := definition.ParseID(id); !ok || revision == 0 {
 		return none, clientError("jobDefinition %.300q must be name:revision, or an ARN with a revision", r.Definition)
@@ -103,7 +103,7 @@ type definitionDetail struct {
 	Orchestration string            `json:"containerOrchestrationType"`
 }
 
-func (o definitionOperations) describe(ctx context.Context, call *Call, r *describeDefinitionsRequest) (_ *describeDefinitionsResponse, err error) {
+func (o definitionOperations) describeJobDefinitions(ctx context.Context, call *Call, r *describeDefinitionsRequest) (_ *describeDefinitionsResponse, err error) {
 	if r.Status != "" && r.Status != statusActive && r.Status != statusInactive {
 		return nil, clientError("status %.40q must be ACTIVE or INACTIVE", r.Status)
 	}

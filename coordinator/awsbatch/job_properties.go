@@ -87,10 +87,10 @@ func (p *jobProperties) withOverrides(o *jobOverrides) (_ *jobProperties, err er
 // containerOf returns the container of a node, which is 0 unless the job has several. It is nil for eksProperties.
 func (p *jobProperties) containerOf(node int) *containerProperties {
 	if p.NodeProperties == nil {
-		return nodeRange{Container: p.ContainerProperties, EcsProperties: p.EcsProperties}.container()
+		return nodeRange{Container: p.ContainerProperties, EcsProperties: p.EcsProperties}.firstContainer()
 	}
 	if r := p.NodeProperties.rangeOf(node); r != nil {
-		return r.container()
+		return r.firstContainer()
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (p *jobProperties) jobSpec(call *Call, name string) (spec *volleyv1.JobSpec
 		}
 	}
 	spec.Name, spec.Aws.IdPrefix, spec.Aws.Region = name, call.JobPrefix, call.Region
-	if spec.Retry, err = p.RetryStrategy.retry(call.Settings); err != nil {
+	if spec.Retry, err = p.RetryStrategy.nativeRetry(call.Settings); err != nil {
 		return nil, err
 	}
 	if spec.Limits, err = p.ConsumableResourceProperties.limitUses(); err != nil {
@@ -192,15 +192,15 @@ func containerSpec(r nodeRange) (spec *volleyv1.JobSpec, err error) {
 			spec.Aws.StartError = fmt.Sprintf("%sthe task has %d containers, and Volley runs one: start the other programs from its command", cannotStart, len(list))
 		}
 	}
-	if what := c.unsupported(); what != "" && spec.GetAws().GetStartError() == "" {
+	if what := c.unsupportedReason(); what != "" && spec.GetAws().GetStartError() == "" {
 		spec.Aws.StartError = cannotStart + what
 	}
-	spec.Command, spec.Env, spec.Aws.Ulimits = slices.Clone(c.Command), c.env(), c.ulimits()
+	spec.Command, spec.Env, spec.Aws.Ulimits = slices.Clone(c.Command), c.nativeEnv(), c.nativeUlimits()
 	spec.GraceMs = int64(max(c.StopTimeout, 0)) * 1000
-	if spec.Container, err = c.container(); err != nil {
+	if spec.Container, err = c.nativeContainer(); err != nil {
 		return nil, err
 	}
-	if spec.Resources, err = c.resources(); err != nil {
+	if spec.Resources, err = c.nativeResources(); err != nil {
 		return nil, err
 	}
 	spec.Aws.SecretSources, err = c.secretSources()
@@ -214,7 +214,7 @@ const noConsumablesForNodes = cannotStart + "Volley has no consumable resources 
 
 // multiNodeSpec returns a job with a node group for each run of nodes that have the same range.
 func multiNodeSpec(p *nodeProperties) (*volleyv1.JobSpec, error) {
-	spans, err := p.spans()
+	spans, err := p.nodeSpans()
 	if err != nil {
 		return nil, err
 	}

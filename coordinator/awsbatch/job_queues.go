@@ -23,10 +23,10 @@ type queueOperations struct{ api *clients }
 
 func (o queueOperations) operations() map[string]operation {
 	return map[string]operation{
-		"CreateJobQueue":    jsonOperation(o.create),
-		"UpdateJobQueue":    jsonOperation(o.update),
-		"DeleteJobQueue":    jsonOperation(o.delete),
-		"DescribeJobQueues": jsonOperation(o.describe),
+		"CreateJobQueue":    jsonOperation(o.createJobQueue),
+		"UpdateJobQueue":    jsonOperation(o.updateJobQueue),
+		"DeleteJobQueue":    jsonOperation(o.deleteJobQueue),
+		"DescribeJobQueues": jsonOperation(o.describeJobQueues),
 	}
 }
 
@@ -89,7 +89,7 @@ type createQueueRequest struct {
 	Tags map[string]string `json:"tags"`
 }
 
-func (o queueOperations) create(ctx context.Context, call *Call, request *withOthers[createQueueRequest]) (_ *queueNames, err error) {
+func (o queueOperations) createJobQueue(ctx context.Context, call *Call, request *withOthers[createQueueRequest]) (_ *queueNames, err error) {
 	r := &request.known
 	if err := checkResourceName("jobQueueName", r.Name); err != nil {
 		return nil, err
@@ -128,12 +128,12 @@ type updateQueueRequest struct {
 	Queue string `json:"jobQueue"`
 }
 
-func (o queueOperations) update(ctx context.Context, call *Call, request *withOthers[updateQueueRequest]) (*queueNames, error) {
+func (o queueOperations) updateJobQueue(ctx context.Context, call *Call, request *withOthers[updateQueueRequest]) (*queueNames, error) {
 	r := &request.known
 	// What only a creation sets is ignored.
 	removeFieldsOf[createQueueRequest](request.others)
 	name := awsid.Name(awsid.JobQueue, r.Queue)
-	queue, err := o.find(ctx, name)
+	queue, err := o.findQueue(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -246,11 +246,11 @@ type deleteQueueRequest struct {
 	Queue string `json:"jobQueue"`
 }
 
-// delete succeeds for a queue that does not exist, so that it can be repeated. The jobs go
+// deleteJobQueue succeeds for a queue that does not exist, so that it can be repeated. The jobs go
 // first: if that fails halfway, the queue is still there for the next call.
-func (o queueOperations) delete(ctx context.Context, _ *Call, r *deleteQueueRequest) (none struct{}, err error) {
+func (o queueOperations) deleteJobQueue(ctx context.Context, _ *Call, r *deleteQueueRequest) (none struct{}, err error) {
 	name := awsid.Name(awsid.JobQueue, r.Queue)
-	queue, err := o.find(ctx, name)
+	queue, err := o.findQueue(ctx, name)
 	switch {
 	case err != nil:
 		return none, err
@@ -331,8 +331,8 @@ type queueDetail struct {
 	TimeLimitActions    []timeLimitAction  `json:"jobStateTimeLimitActions"`
 }
 
-func (o queueOperations) describe(ctx context.Context, call *Call, r *describeQueuesRequest) (*describeQueuesResponse, error) {
-	queues, err := o.list(ctx)
+func (o queueOperations) describeJobQueues(ctx context.Context, call *Call, r *describeQueuesRequest) (*describeQueuesResponse, error) {
+	queues, err := o.listQueues(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -375,8 +375,8 @@ func describeQueue(call *Call, q *volleyv1.Queue) withOthers[queueDetail] {
 	return withOthers[queueDetail]{d, s.Others}
 }
 
-// list returns the queues that exist for clients of AWS, sorted by name: those with settings, and the built-in one.
-func (o queueOperations) list(ctx context.Context) ([]*volleyv1.Queue, error) {
+// listQueues returns the queues that exist for clients of AWS, sorted by name: those with settings, and the built-in one.
+func (o queueOperations) listQueues(ctx context.Context) ([]*volleyv1.Queue, error) {
 	r, err := o.api.queues.ListQueues(ctx, &volleyv1.ListQueuesRequest{})
 	if err != nil {
 		return nil, err
@@ -394,12 +394,12 @@ func (o queueOperations) list(ctx context.Context) ([]*volleyv1.Queue, error) {
 	return queues, nil
 }
 
-// find returns nil if there is no such queue.
-func (o queueOperations) find(ctx context.Context, name string) (*volleyv1.Queue, error) {
+// findQueue returns nil if there is no such queue.
+func (o queueOperations) findQueue(ctx context.Context, name string) (*volleyv1.Queue, error) {
 	if name == "" {
 		return nil, clientError("jobQueue is required")
 	}
-	queues, err := o.list(ctx)
+	queues, err := o.listQueues(ctx)
 	if i := slices.IndexFunc(queues, func(q *volleyv1.Queue) bool { return q.GetName() == name }); i >= 0 {
 		return queues[i], nil
 	}

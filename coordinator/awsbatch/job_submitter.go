@@ -139,7 +139,7 @@ func (s *jobSubmitter) findActiveDefinition(ctx context.Context, call *Call, nam
 // findJobQueue returns the queue, or AWS's error if there is none.
 func findJobQueue(ctx context.Context, call *Call, api *clients, nameOrARN string) (*volleyv1.Queue, error) {
 	name := awsid.Name(awsid.JobQueue, nameOrARN)
-	queue, err := queueOperations{api}.find(ctx, name)
+	queue, err := queueOperations{api}.findQueue(ctx, name)
 	if queue == nil && err == nil {
 		err = clientError("JobQueue %.300s not found.", call.ARN(awsid.JobQueue, name))
 	}

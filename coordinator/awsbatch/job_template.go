@@ -79,7 +79,7 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 		return t
 	}
 	t.nodeProperties = appendValue(nil, `,"nodeProperties":`, p.NodeProperties)
-	spans, _ := p.NodeProperties.spans() // invalid properties have no nodes
+	spans, _ := p.NodeProperties.nodeSpans() // invalid properties have no nodes
 	for _, s := range spans {
 		c := newContainerTemplate(job, p.NodeProperties.NodeRangeProperties[s.index], parameters)
 		c.firstTask = uint64(s.first) * ranks
@@ -89,9 +89,9 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 }
 
 func newContainerTemplate(job *volleyv1.Job, r nodeRange, parameters map[string]string) containerTemplate {
-	c := cmp.Or(r.container(), &containerProperties{})
+	c := cmp.Or(r.firstContainer(), &containerProperties{})
 	t := containerTemplate{name: c.Name, streamPrefix: escaped(logStreamPrefix(job, c.LogConfiguration.Options))}
-	if resources, err := c.resources(); err == nil {
+	if resources, err := c.nativeResources(); err == nil {
 		t.vcpus = float64(resources.GetCpuMilli()) / 1000
 	}
 	members := c.withEmptyLists()

@@ -66,21 +66,21 @@ func (s mergedStream) cursor() mergeCursor {
 
 func newLogMerger(jobs volleyv1.JobServiceClient, streams []*logStream, named bool, search logSearch) *logMerger {
 	m := &logMerger{jobs: jobs, times: search.times, backward: search.backward, named: named, cursor: search.cursor}
-	m.unopened = slices.DeleteFunc(streams, func(s *logStream) bool { return !s.overlaps(search.remaining()) })
-	slices.SortFunc(m.unopened, func(a, b *logStream) int { return m.compare(m.startOf(a), m.startOf(b)) })
+	m.unopened = slices.DeleteFunc(streams, func(s *logStream) bool { return !s.overlaps(search.remainingTimes()) })
+	slices.SortFunc(m.unopened, func(a, b *logStream) int { return m.compareInDirection(m.startOf(a), m.startOf(b)) })
 	return m
 }
 
-// compare orders cursors in the direction of reading.
-func (m *logMerger) compare(a, b mergeCursor) int {
+// compareInDirection orders cursors in the direction of reading.
+func (m *logMerger) compareInDirection(a, b mergeCursor) int {
 	if m.backward {
 		return b.compare(a)
 	}
 	return a.compare(b)
 }
 
-// bounds returns the cursors before and behind the events that a stream may have, in the direction of reading.
-func (m *logMerger) bounds(s *logStream) (start, end mergeCursor) {
+// cursorsAround returns the cursors before and behind the events that a stream may have, in the direction of reading.
+func (m *logMerger) cursorsAround(s *logStream) (start, end mergeCursor) {
 	start = cursorIn(s, max(s.earliestPossibleEvent(), m.times.from), logPosition{})
 	end = cursorIn(s, min(s.latestPossibleEvent(), m.times.to-1), endOfLog)
 	if m.backward {
@@ -90,24 +90,24 @@ func (m *logMerger) bounds(s *logStream) (start, end mergeCursor) {
 }
 
 func (m *logMerger) startOf(s *logStream) mergeCursor {
-	start, _ := m.bounds(s)
+	start, _ := m.cursorsAround(s)
 	return start
 }
 
 func (m *logMerger) isDone() bool { return len(m.unopened)+len(m.open) == 0 }
 
-// peek returns the stream with the next event, or opens one more stream and returns nil. isDone must be false.
-func (m *logMerger) peek(ctx context.Context) (*mergedStream, error) {
-	if n := len(m.open); n > 0 && (len(m.unopened) == 0 || m.compare(m.open[n-1].cursor(), m.startOf(m.unopened[0])) < 0) {
+// peekStream returns the stream with the next event, or opens one more stream and returns nil. isDone must be false.
+func (m *logMerger) peekStream(ctx context.Context) (*mergedStream, error) {
+	if n := len(m.open); n > 0 && (len(m.unopened) == 0 || m.compareInDirection(m.open[n-1].cursor(), m.startOf(m.unopened[0])) < 0) {
 		return &m.open[n-1], nil
 	}
 	s := m.unopened[0]
 	m.unopened = m.unopened[1:]
-	start, end := m.bounds(s)
-	if m.compare(end, m.cursor) < 0 || end == m.cursor {
+	start, end := m.cursorsAround(s)
+	if m.compareInDirection(end, m.cursor) < 0 || end == m.cursor {
 		return nil, nil // an earlier page has finished it
 	}
-	if m.compare(start, m.cursor) > 0 {
+	if m.compareInDirection(start, m.cursor) > 0 {
 		m.cursor, m.opened = start, m.opened+1
 	}
 	err := m.openStream(ctx, s)
@@ -116,7 +116,7 @@ func (m *logMerger) peek(ctx context.Context) (*mergedStream, error) {
 	case s.neverRan && (code == codes.NotFound || code == codes.FailedPrecondition):
 	case code == codes.NotFound, code == codes.FailedPrecondition && !m.named:
 		// At the end of the stream no search can miss the marker, on whichever page the node goes away.
-		m.insert(mergedStream{stream: s, next: &logEvent{timestamp: end.timestamp, message: markerPrefix + status.Convert(err).Message()}})
+		m.insertInOrder(mergedStream{stream: s, next: &logEvent{timestamp: end.timestamp, message: markerPrefix + status.Convert(err).Message()}})
 	default:
 		return nil, err
 	}
@@ -134,7 +134,7 @@ const notYetBegun = "output not found"
 func (m *logMerger) openStream(ctx context.Context, s *logStream) error {
 	times, position := m.times, m.startOf(s).position
 	var passed int64 // 1 if its events with the cursor's timestamp were read
-	switch order := m.compare(cursorIn(s, m.cursor.timestamp, position), m.cursor); {
+	switch order := m.compareInDirection(cursorIn(s, m.cursor.timestamp, position), m.cursor); {
 	case order < 0:
 		passed = 1
 	case order == 0:
@@ -152,31 +152,31 @@ func (m *logMerger) openStream(ctx context.Context, s *logStream) error {
 	if err != nil {
 		return err
 	}
-	return m.enqueue(ctx, r)
+	return m.queueNextEvent(ctx, r)
 }
 
-// pass moves over the event that peek has returned.
-func (m *logMerger) pass(ctx context.Context) error {
+// skipEvent moves over the event that peekStream has returned.
+func (m *logMerger) skipEvent(ctx context.Context) error {
 	s := m.open[len(m.open)-1]
 	m.open = m.open[:len(m.open)-1]
 	if s.isMarker() {
-		_, m.cursor = m.bounds(s.stream)
+		_, m.cursor = m.cursorsAround(s.stream)
 		return nil
 	}
-	s.reader.pass(s.next, m.backward)
+	s.reader.skipEvent(s.next, m.backward)
 	m.cursor = cursorIn(s.stream, s.next.timestamp, s.reader.position())
-	return m.enqueue(ctx, s.reader)
+	return m.queueNextEvent(ctx, s.reader)
 }
 
-func (m *logMerger) enqueue(ctx context.Context, r *logReader) error {
-	next, err := r.peek(ctx, m.backward)
+func (m *logMerger) queueNextEvent(ctx context.Context, r *logReader) error {
+	next, err := r.peekEvent(ctx, m.backward)
 	if next != nil {
-		m.insert(mergedStream{r.stream, next, r})
+		m.insertInOrder(mergedStream{r.stream, next, r})
 	}
 	return err
 }
 
-func (m *logMerger) insert(s mergedStream) {
-	i, _ := slices.BinarySearchFunc(m.open, s.cursor(), func(o mergedStream, c mergeCursor) int { return m.compare(c, o.cursor()) })
+func (m *logMerger) insertInOrder(s mergedStream) {
+	i, _ := slices.BinarySearchFunc(m.open, s.cursor(), func(o mergedStream, c mergeCursor) int { return m.compareInDirection(c, o.cursor()) })
 	m.open = slices.Insert(m.open, i, s)
 }

@@ -80,7 +80,7 @@ type logSide struct {
 // openLog returns a reader of a stream. Call seek next.
 func openLog(ctx context.Context, jobs volleyv1.JobServiceClient, stream *logStream, times timeRange) (*logReader, error) {
 	r := &logReader{jobs: jobs, stream: stream}
-	x, err := r.query(ctx, &volleyv1.LogQuery{BeforeMs: []int64{times.from, times.to}})
+	x, err := r.readExcerpt(ctx, &volleyv1.LogQuery{BeforeMs: []int64{times.from, times.to}})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func openLog(ctx context.Context, jobs volleyv1.JobServiceClient, stream *logStr
 	return r, nil
 }
 
-func (r *logReader) query(ctx context.Context, q *volleyv1.LogQuery) (*volleyv1.LogExcerpt, error) {
+func (r *logReader) readExcerpt(ctx context.Context, q *volleyv1.LogQuery) (*volleyv1.LogExcerpt, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses, err := r.jobs.ReadLogs(ctx, &volleyv1.ReadLogsRequest{JobId: r.stream.id, Attempt: r.stream.attempt, Query: q})
@@ -162,8 +162,8 @@ func (r *logReader) endOfEvents(ctx context.Context, side int, n int64) (int64, 
 	return 0, nil
 }
 
-// peek returns the event after the position, or the one before it; nil: there is none in the time range.
-func (r *logReader) peek(ctx context.Context, backward bool) (*logEvent, error) {
+// peekEvent returns the event after the position, or the one before it; nil: there is none in the time range.
+func (r *logReader) peekEvent(ctx context.Context, backward bool) (*logEvent, error) {
 	var best *logEvent
 	for i := range r.sides {
 		s := &r.sides[i]
@@ -183,8 +183,8 @@ func (r *logReader) peek(ctx context.Context, backward bool) (*logEvent, error) 
 	return best, nil
 }
 
-// pass moves over the event that peek has returned.
-func (r *logReader) pass(e *logEvent, backward bool) {
+// skipEvent moves over the event that peekEvent has returned.
+func (r *logReader) skipEvent(e *logEvent, backward bool) {
 	s := &r.sides[e.stream]
 	if s.at, s.next = e.end, s.next[1:]; backward {
 		s.at = e.start
@@ -240,7 +240,7 @@ func (r *logReader) readBackward(ctx context.Context, side int) error {
 func (r *logReader) readEvents(ctx context.Context, side int, from, to int64) ([]logEvent, error) {
 	size := r.sides[side].size
 	length := min(to, size) - from
-	x, err := r.query(ctx, &volleyv1.LogQuery{Stream: outputStreams[side], Offset: from, Length: length})
+	x, err := r.readExcerpt(ctx, &volleyv1.LogQuery{Stream: outputStreams[side], Offset: from, Length: length})
 	if err != nil {
 		return nil, err
 	}

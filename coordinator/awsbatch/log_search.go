@@ -38,9 +38,9 @@ type filterLogEventsRequest struct {
 	StartFromHead       *bool    `json:"startFromHead"`
 }
 
-// search returns the search that the request begins or continues.
-func (r *filterLogEventsRequest) search() (logSearch, error) {
-	times, err := r.times()
+// beginOrResumeSearch returns the search that the request begins or continues.
+func (r *filterLogEventsRequest) beginOrResumeSearch() (logSearch, error) {
+	times, err := r.checkedTimeRange()
 	if err != nil {
 		return logSearch{}, err
 	}
@@ -86,20 +86,20 @@ func resumeLogSearch(times timeRange, token string) (s logSearch, err error) {
 	if err == nil {
 		_, err = fmt.Sscanf(string(text), searchTokenFormat, &s.backward, &s.times.to, &c.timestamp, &c.job, &c.index, &c.attempt, &c.position[0], &c.position[1])
 	}
-	if err != nil || s.token() != token || min(s.times.to, c.timestamp, c.position[0], c.position[1]) < 0 || c.timestamp > endOfTime {
+	if err != nil || s.nextToken() != token || min(s.times.to, c.timestamp, c.position[0], c.position[1]) < 0 || c.timestamp > endOfTime {
 		return s, errBadLogToken
 	}
 	s.times = timeRange{times.from, min(times.to, s.times.to)}
 	return s, nil
 }
 
-func (s logSearch) token() string {
+func (s logSearch) nextToken() string {
 	c := s.cursor
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, searchTokenFormat, s.backward, s.times.to, c.timestamp, c.job, c.index, c.attempt, c.position[0], c.position[1]))
 }
 
-// remaining returns the times that are still to be searched.
-func (s logSearch) remaining() timeRange {
+// remainingTimes returns the times that are still to be searched.
+func (s logSearch) remainingTimes() timeRange {
 	if s.backward {
 		return timeRange{s.times.from, min(s.times.to, s.cursor.timestamp+1)}
 	}
@@ -108,11 +108,11 @@ func (s logSearch) remaining() timeRange {
 
 func (o logOperations) filterLogEvents(ctx context.Context, call *Call, r *filterLogEventsRequest) (*filterLogEventsResponse, error) {
 	now := time.Now()
-	group, limit, err := r.check(maxPageEvents)
+	group, limit, err := r.groupAndLimit(maxPageEvents)
 	if err != nil {
 		return nil, err
 	}
-	search, err := r.search()
+	search, err := r.beginOrResumeSearch()
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (o logOperations) filterLogEvents(ctx context.Context, call *Call, r *filte
 	if err != nil {
 		return nil, err
 	}
-	streams, live, err := o.selectStreams(ctx, call, group, r, search.remaining())
+	streams, live, err := o.selectStreams(ctx, call, group, r, search.remainingTimes())
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (o logOperations) filterLogEvents(ctx context.Context, call *Call, r *filte
 			if err := clock.Sleep(ctx, wait-time.Since(now)); err != nil {
 				return nil, status.FromContextError(err).Err()
 			}
-			if streams, _, err = o.selectStreams(ctx, call, group, r, search.remaining()); err != nil {
+			if streams, _, err = o.selectStreams(ctx, call, group, r, search.remainingTimes()); err != nil {
 				return nil, err
 			}
 		}
@@ -185,7 +185,7 @@ func searchLogs(ctx context.Context, m *logMerger, pattern *filterPattern, limit
 	page, searched := eventPage{events: []outputLogEvent{}, limit: limit}, int64(0)
 	latest := max(m.times.from, m.cursor.timestamp)
 	for !m.isDone() && !page.isFull() && searched < maxSearchedBytes && m.opened < maxSearchedStreams {
-		s, err := m.peek(ctx)
+		s, err := m.peekStream(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -201,20 +201,20 @@ func searchLogs(ctx context.Context, m *logMerger, pattern *filterPattern, limit
 			}
 		}
 		if searched += e.end - e.start + eventOverhead; s.isMarker() || pattern.matches(e.message) {
-			out := page.add(&e)
+			out := page.addIfFits(&e)
 			if out == nil {
 				break
 			}
 			out.LogStreamName, latest = s.stream.name, e.timestamp
 			out.EventID = fmt.Sprintf("%020d%020d%05d%d%010d", s.stream.job, s.stream.index, s.stream.attempt, source, e.start)
 		}
-		if err := m.pass(ctx); err != nil {
+		if err := m.skipEvent(ctx); err != nil {
 			return nil, err
 		}
 	}
 	response := &filterLogEventsResponse{Events: page.events}
 	if !m.isDone() {
-		response.NextToken = logSearch{m.times, m.backward, m.cursor}.token()
+		response.NextToken = logSearch{m.times, m.backward, m.cursor}.nextToken()
 	}
 	return response, nil
 }

@@ -80,8 +80,8 @@ type groupRequest struct {
 	NextToken          string `json:"nextToken"`
 }
 
-// check returns the name of the group and the size of a page.
-func (r *groupRequest) check(largestPage int) (group string, limit int, err error) {
+// groupAndLimit returns the name of the group and the size of a page.
+func (r *groupRequest) groupAndLimit(largestPage int) (group string, limit int, err error) {
 	if (r.LogGroupName == "") == (r.LogGroupIdentifier == "") {
 		return "", 0, invalidParameter("exactly one of logGroupName and logGroupIdentifier is required")
 	}
@@ -115,8 +115,8 @@ type eventsRequest struct {
 	EndTime   *int64 `json:"endTime"`
 }
 
-// times returns the range of the request, without endTime itself.
-func (r *eventsRequest) times() (timeRange, error) {
+// checkedTimeRange returns the range of the request, without endTime itself.
+func (r *eventsRequest) checkedTimeRange() (timeRange, error) {
 	t := timeRange{r.StartTime, endOfTime}
 	if r.EndTime != nil {
 		t.to = min(*r.EndTime, t.to)
@@ -141,8 +141,8 @@ type eventPage struct {
 	limit, bytes int
 }
 
-// add adds an event and returns it, or nil if it does not fit.
-func (p *eventPage) add(e *logEvent) *outputLogEvent {
+// addIfFits adds an event and returns it, or nil if it does not fit.
+func (p *eventPage) addIfFits(e *logEvent) *outputLogEvent {
 	if p.bytes += len(e.message) + eventOverhead; p.isFull() || p.bytes > maxPageBytes {
 		return nil
 	}
@@ -186,11 +186,11 @@ func parseStreamToken(token string) (p logPosition, backward bool, err error) {
 }
 
 func (o logOperations) getLogEvents(ctx context.Context, call *Call, r *getLogEventsRequest) (*getLogEventsResponse, error) {
-	group, limit, err := r.check(maxPageEvents)
+	group, limit, err := r.groupAndLimit(maxPageEvents)
 	if err != nil {
 		return nil, err
 	}
-	times, err := r.times()
+	times, err := r.checkedTimeRange()
 	if err != nil {
 		return nil, err
 	}
@@ -223,14 +223,14 @@ func (o logOperations) getLogEvents(ctx context.Context, call *Call, r *getLogEv
 func readPage(ctx context.Context, reader *logReader, limit int, backward bool, token string) (*getLogEventsResponse, error) {
 	page, first := eventPage{events: []outputLogEvent{}, limit: limit}, reader.position()
 	for !page.isFull() {
-		e, err := reader.peek(ctx, backward)
+		e, err := reader.peekEvent(ctx, backward)
 		if err != nil {
 			return nil, err
 		}
-		if e == nil || page.add(e) == nil {
+		if e == nil || page.addIfFits(e) == nil {
 			break
 		}
-		reader.pass(e, backward)
+		reader.skipEvent(e, backward)
 	}
 	last := reader.position()
 	if backward {
@@ -276,7 +276,7 @@ type describeLogStreamsResponse struct {
 }
 
 func (o logOperations) describeLogStreams(ctx context.Context, call *Call, r *describeLogStreamsRequest) (*describeLogStreamsResponse, error) {
-	group, limit, err := r.check(maxDescribedLogs)
+	group, limit, err := r.groupAndLimit(maxDescribedLogs)
 	if err != nil {
 		return nil, err
 	}

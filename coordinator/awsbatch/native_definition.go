@@ -63,7 +63,7 @@ func overrideJobSettings(call *Call, spec *volleyv1.JobSpec, o *jobOverrides) er
 }
 
 func overrideResources(spec *volleyv1.JobSpec, o *containerOverrides) error {
-	given, err := newContainerProperties(containerFields{Vcpus: o.Vcpus, Memory: o.Memory, ResourceRequirements: o.ResourceRequirements}).resources()
+	given, err := newContainerProperties(containerFields{Vcpus: o.Vcpus, Memory: o.Memory, ResourceRequirements: o.ResourceRequirements}).nativeResources()
 	if err != nil {
 		return err
 	}

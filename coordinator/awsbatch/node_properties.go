@@ -67,9 +67,9 @@ func parseTargetNodes(text string, nodes int) (nodeSpan, error) {
 	return nodeSpan{first: int(first), end: int(last) + 1}, nil
 }
 
-// spans validates the ranges, and returns runs of nodes that have the same range, in the order of the nodes.
+// nodeSpans validates the ranges, and returns runs of nodes that have the same range, in the order of the nodes.
 // Where ranges overlap the narrowest counts, and of equally wide ones the last.
-func (p *nodeProperties) spans() ([]nodeSpan, error) {
+func (p *nodeProperties) nodeSpans() ([]nodeSpan, error) {
 	switch {
 	case p.NumNodes < 1 || p.NumNodes > maxNodes:
 		return nil, clientError("numNodes must be between 1 and %d, got %d", maxNodes, p.NumNodes)
@@ -107,7 +107,7 @@ func (p *nodeProperties) spans() ([]nodeSpan, error) {
 
 // rangeOf returns the range that applies to a node, or nil.
 func (p *nodeProperties) rangeOf(node int) *nodeRange {
-	spans, _ := p.spans() // invalid properties have no nodes
+	spans, _ := p.nodeSpans() // invalid properties have no nodes
 	for _, s := range spans {
 		if s.first <= node && node < s.end {
 			return &p.NodeRangeProperties[s.index]
@@ -148,7 +148,7 @@ func (p *nodeProperties) withOverrides(o *nodeOverrides) (*nodeProperties, error
 // rangesWithin returns the positions of the ranges that have the target nodes and no others. If a range has
 // nodes on both sides, it first rewrites the ranges so that none does; p must be the caller's own.
 func (p *nodeProperties) rangesWithin(targetNodes string) ([]int, error) {
-	spans, err := p.spans()
+	spans, err := p.nodeSpans()
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +200,8 @@ func (r nodeRange) withOverrides(o *nodeRangeOverride) (_ nodeRange, err error) 
 	return r, err
 }
 
-// container returns the container of the nodes, or the first of several. It is nil if they have none.
-func (r nodeRange) container() *containerProperties {
+// firstContainer returns the container of the nodes, or the first of several. It is nil if they have none.
+func (r nodeRange) firstContainer() *containerProperties {
 	if r.EcsProperties != nil {
 		if list, err := r.EcsProperties.containers(); err == nil {
 			return list[0]

@@ -27,8 +27,8 @@ type fairsharePolicy struct {
 	ShareDistribution  []awspolicy.Share `json:"shareDistribution,omitzero"`
 }
 
-// convert returns the weights and settings that the policy stands for.
-func (p *fairsharePolicy) convert() ([]*volleyv1.Share, *volleyv1.SharePolicy, error) {
+// nativeShares returns the weights and settings that the policy stands for.
+func (p *fairsharePolicy) nativeShares() ([]*volleyv1.Share, *volleyv1.SharePolicy, error) {
 	var f awspolicy.Fairshare
 	if p.ShareDecaySeconds != nil {
 		f.ShareDecaySeconds = *p.ShareDecaySeconds
@@ -171,7 +171,7 @@ func mergePolicies(policies []*fairsharePolicy) (map[string]*volleyv1.Share, *vo
 		if p == nil {
 			continue
 		}
-		shares, settings, err := p.convert()
+		shares, settings, err := p.nativeShares()
 		if err != nil {
 			return nil, nil, err
 		}

@@ -42,8 +42,8 @@ var retryActions = map[retryAction]volleyv1.RetryAction{
 	"exit":  volleyv1.RetryAction_RETRY_ACTION_EXIT,
 }
 
-// retry returns the native rules. s may be nil, and so may the result.
-func (s *retryStrategy) retry(settings *volleyv1.AwsSettings) (out *volleyv1.Retry, err error) {
+// nativeRetry returns the native rules. s may be nil, and so may the result.
+func (s *retryStrategy) nativeRetry(settings *volleyv1.AwsSettings) (out *volleyv1.Retry, err error) {
 	if s == nil || s.Attempts == nil && len(s.EvaluateOnExit) == 0 {
 		return out, nil
 	}

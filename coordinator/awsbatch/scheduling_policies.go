@@ -23,11 +23,11 @@ type policyOperations struct{ api *clients }
 
 func (o policyOperations) operations() map[string]operation {
 	return map[string]operation{
-		"CreateSchedulingPolicy":     jsonOperation(o.create),
-		"DescribeSchedulingPolicies": jsonOperation(o.describe),
-		"ListSchedulingPolicies":     jsonOperation(o.list),
-		"UpdateSchedulingPolicy":     jsonOperation(o.update),
-		"DeleteSchedulingPolicy":     jsonOperation(o.delete),
+		"CreateSchedulingPolicy":     jsonOperation(o.createSchedulingPolicy),
+		"DescribeSchedulingPolicies": jsonOperation(o.describeSchedulingPolicies),
+		"ListSchedulingPolicies":     jsonOperation(o.listSchedulingPolicies),
+		"UpdateSchedulingPolicy":     jsonOperation(o.updateSchedulingPolicy),
+		"DeleteSchedulingPolicy":     jsonOperation(o.deleteSchedulingPolicy),
 	}
 }
 
@@ -46,7 +46,7 @@ func (c *policyChange) check() error {
 	case len(c.Fairshare.ShareDistribution) > maxShares:
 		return clientError("fairsharePolicy.shareDistribution has %d entries, at most %d are allowed", len(c.Fairshare.ShareDistribution), maxShares)
 	}
-	_, _, err := c.Fairshare.convert()
+	_, _, err := c.Fairshare.nativeShares()
 	return err
 }
 
@@ -62,7 +62,7 @@ type policyNames struct {
 	ARN  string `json:"arn"`
 }
 
-func (o policyOperations) create(ctx context.Context, call *Call, r *createPolicyRequest) (*policyNames, error) {
+func (o policyOperations) createSchedulingPolicy(ctx context.Context, call *Call, r *createPolicyRequest) (*policyNames, error) {
 	if err := checkResourceName("name", r.Name); err != nil {
 		return nil, err
 	}
@@ -91,8 +91,8 @@ type describePoliciesResponse struct {
 	Policies []policyDetail `json:"schedulingPolicies"`
 }
 
-// describe leaves out policies that do not exist: that is how Terraform learns that one is gone.
-func (o policyOperations) describe(ctx context.Context, call *Call, r *describePoliciesRequest) (*describePoliciesResponse, error) {
+// describeSchedulingPolicies leaves out policies that do not exist: that is how Terraform learns that one is gone.
+func (o policyOperations) describeSchedulingPolicies(ctx context.Context, call *Call, r *describePoliciesRequest) (*describePoliciesResponse, error) {
 	if r.ARNs == nil || len(r.ARNs) > maxPageSize {
 		return nil, clientError("arns is required, with at most %d entries", maxPageSize)
 	}
@@ -115,7 +115,7 @@ type listPoliciesResponse struct {
 	NextToken string        `json:"nextToken,omitempty"`
 }
 
-func (o policyOperations) list(ctx context.Context, call *Call, r *pageRequest) (*listPoliciesResponse, error) {
+func (o policyOperations) listSchedulingPolicies(ctx context.Context, call *Call, r *pageRequest) (*listPoliciesResponse, error) {
 	policies, err := listPolicies(ctx, o.api, "")
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ type updatePolicyRequest struct {
 	ARN string `json:"arn"`
 }
 
-func (o policyOperations) update(ctx context.Context, _ *Call, r *updatePolicyRequest) (none struct{}, err error) {
+func (o policyOperations) updateSchedulingPolicy(ctx context.Context, _ *Call, r *updatePolicyRequest) (none struct{}, err error) {
 	if err := r.check(); err != nil {
 		return none, err
 	}
@@ -156,8 +156,8 @@ func (o policyOperations) replaceFairshare(ctx context.Context, arn string, fair
 	return putPolicy(ctx, o.api, p, volleyv1.PutMode_PUT_MODE_UPDATE)
 }
 
-// delete succeeds for a policy that is gone, so that a client may repeat it.
-func (o policyOperations) delete(ctx context.Context, _ *Call, r *policyNames) (none struct{}, err error) {
+// deleteSchedulingPolicy succeeds for a policy that is gone, so that a client may repeat it.
+func (o policyOperations) deleteSchedulingPolicy(ctx context.Context, _ *Call, r *policyNames) (none struct{}, err error) {
 	name := awsid.Name(awsid.SchedulingPolicy, r.ARN)
 	if name == "" {
 		return none, clientError("arn is required")

@@ -20,9 +20,9 @@ type tagOperations struct{ api *clients }
 
 func (o tagOperations) operations() map[string]operation {
 	return map[string]operation{
-		"TagResource":         jsonOperation(o.tag),
-		"UntagResource":       jsonOperation(o.untag),
-		"ListTagsForResource": jsonOperation(o.list),
+		"TagResource":         jsonOperation(o.tagResource),
+		"UntagResource":       jsonOperation(o.untagResource),
+		"ListTagsForResource": jsonOperation(o.listTagsForResource),
 	}
 }
 
@@ -36,21 +36,21 @@ type listTagsResponse struct {
 	Tags map[string]string `json:"tags"`
 }
 
-func (o tagOperations) tag(ctx context.Context, call *Call, r *tagRequest) (none struct{}, err error) {
+func (o tagOperations) tagResource(ctx context.Context, call *Call, r *tagRequest) (none struct{}, err error) {
 	if len(r.Tags) == 0 {
 		return none, clientError("tags must have at least one entry")
 	}
-	return none, o.change(ctx, call, r.ARN, tagList(r.Tags), nil)
+	return none, o.changeTags(ctx, call, r.ARN, tagList(r.Tags), nil)
 }
 
-func (o tagOperations) untag(ctx context.Context, call *Call, r *tagRequest) (none struct{}, err error) {
+func (o tagOperations) untagResource(ctx context.Context, call *Call, r *tagRequest) (none struct{}, err error) {
 	if len(r.Keys) == 0 {
 		return none, clientError("tagKeys must have at least one entry")
 	}
-	return none, o.change(ctx, call, r.ARN, nil, r.Keys)
+	return none, o.changeTags(ctx, call, r.ARN, nil, r.Keys)
 }
 
-func (o tagOperations) change(ctx context.Context, call *Call, arn string, add []*volleyv1.Tag, removeKeys []string) error {
+func (o tagOperations) changeTags(ctx context.Context, call *Call, arn string, add []*volleyv1.Tag, removeKeys []string) error {
 	kind, name, err := resourceOfARN(call, arn)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (o tagOperations) change(ctx context.Context, call *Call, arn string, add [
 	return err
 }
 
-func (o tagOperations) list(ctx context.Context, call *Call, r *tagRequest) (*listTagsResponse, error) {
+func (o tagOperations) listTagsForResource(ctx context.Context, call *Call, r *tagRequest) (*listTagsResponse, error) {
 	kind, name, err := resourceOfARN(call, r.ARN)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (o tagOperations) tagsOf(ctx context.Context, kind volleyv1.ResourceKind, n
 		d, err := getDefinition(ctx, o.api, name)
 		return d.GetTags(), d != nil, err
 	case volleyv1.ResourceKind_RESOURCE_KIND_QUEUE:
-		q, err := queueOperations(o).find(ctx, name)
+		q, err := queueOperations(o).findQueue(ctx, name)
 		return q.GetTags(), q != nil, err
 	case volleyv1.ResourceKind_RESOURCE_KIND_POOL:
 		pools, err := listPools(ctx, o.api)

@@ -221,8 +221,8 @@ func (l *limit) isClosed(now clock.Moment, quantity uint32) bool {
 	return short || l.spec.GetPaused()
 }
 
-// capacity returns how many slots would be free if all permits were released.
-func (l *limit) capacity() uint32 {
+// slotsWhenIdle returns how many slots would be free if all permits were released.
+func (l *limit) slotsWhenIdle() uint32 {
 	c := uint64(l.spec.GetConcurrency())
 	return uint32(c - min(c, l.usedUp))
 }
@@ -233,7 +233,7 @@ func (l *limit) freeSlots(now clock.Moment) uint32 {
 		l.inheritedSlots = 0
 	}
 	if l.spec.GetNonReplenishable() {
-		return l.capacity()
+		return l.slotsWhenIdle()
 	}
 	c := l.spec.GetConcurrency()
 	return c - min(c, l.takenSlots())
@@ -668,7 +668,7 @@ func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.Li
 	if m.Held = l.takenSlots(); end > now {
 		m.NextToken += tokensAhead
 		m.Held = max(m.GetHeld(), l.spec.GetConcurrency())
-		usedUp += min(l.wantedSlots, uint64(l.capacity()))
+		usedUp += min(l.wantedSlots, uint64(l.slotsWhenIdle()))
 	}
 	if l.spec.GetNonReplenishable() {
 		l.usedUpCeiling = min(l.usedUpCeiling, usedUp)

@@ -59,7 +59,7 @@ func (u *limitUse) minSpacing() time.Duration {
 
 // exceedsCapacity reports whether the request has to wait until a limit is raised.
 func (w *request) exceedsCapacity() bool {
-	return slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.hasConcurrency() && u.quantity > u.limit.capacity() })
+	return slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.hasConcurrency() && u.quantity > u.limit.slotsWhenIdle() })
 }
 
 // addToDemand adds n to waitingRequests of each limit that the request names.

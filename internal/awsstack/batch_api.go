@@ -19,8 +19,8 @@ type batchAPI struct {
 	invoke Invoker
 }
 
-// read runs an operation and decodes its response.
-func (a batchAPI) read(ctx context.Context, operation string, request object, response any) error {
+// callAndDecode runs an operation and decodes its response.
+func (a batchAPI) callAndDecode(ctx context.Context, operation string, request object, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -34,15 +34,15 @@ func (a batchAPI) read(ctx context.Context, operation string, request object, re
 	return nil
 }
 
-// call runs an operation whose response does not matter.
-func (a batchAPI) call(ctx context.Context, operation string, request object) error {
-	return a.read(ctx, operation, request, &struct{}{})
+// callOperation runs an operation whose response does not matter.
+func (a batchAPI) callOperation(ctx context.Context, operation string, request object) error {
+	return a.callAndDecode(ctx, operation, request, &struct{}{})
 }
 
 // describeOne returns the first of the list that an operation answers with, or nil.
 func (a batchAPI) describeOne(ctx context.Context, operation string, request object, list string) (object, error) {
 	var response object
-	if err := a.read(ctx, operation, request, &response); err != nil {
+	if err := a.callAndDecode(ctx, operation, request, &response); err != nil {
 		return nil, err
 	}
 	if items, _ := response[list].([]any); len(items) > 0 {
@@ -64,15 +64,15 @@ func (a batchAPI) describeRevision(ctx context.Context, name string, revision in
 	return a.describeOne(ctx, "DescribeJobDefinitions", object{"jobDefinitions": []string{a.revisionARN(name, revision)}}, "jobDefinitions")
 }
 
-// revisions returns all revisions of a job definition, in no particular order.
-func (a batchAPI) revisions(ctx context.Context, name string) ([]revision, error) {
+// listRevisions returns all revisions of a job definition, in no particular order.
+func (a batchAPI) listRevisions(ctx context.Context, name string) ([]revision, error) {
 	var all []revision
 	for request := (object{"jobDefinitionName": name}); ; {
 		var page struct {
 			JobDefinitions []revision `json:"jobDefinitions"`
 			NextToken      string     `json:"nextToken"`
 		}
-		if err := a.read(ctx, "DescribeJobDefinitions", request, &page); err != nil {
+		if err := a.callAndDecode(ctx, "DescribeJobDefinitions", request, &page); err != nil {
 			return nil, err
 		}
 		if all = append(all, page.JobDefinitions...); page.NextToken == "" {
@@ -89,12 +89,12 @@ func (a batchAPI) revisionARN(name string, revision int64) string {
 // changeTags removes tags and then adds tags.
 func (a batchAPI) changeTags(ctx context.Context, arn string, add object, remove []string) error {
 	if len(remove) > 0 {
-		if err := a.call(ctx, "UntagResource", object{"resourceArn": arn, "tagKeys": remove}); err != nil {
+		if err := a.callOperation(ctx, "UntagResource", object{"resourceArn": arn, "tagKeys": remove}); err != nil {
 			return err
 		}
 	}
 	if len(add) > 0 {
-		return a.call(ctx, "TagResource", object{"resourceArn": arn, "tags": add})
+		return a.callOperation(ctx, "TagResource", object{"resourceArn": arn, "tags": add})
 	}
 	return nil
 }

@@ -43,8 +43,8 @@ func (c *converter) noteMissing(path string, v *cloudformation.Value) {
 	}
 }
 
-// convert returns v as the API has a property of that kind; nil if it is missing.
-func (c *converter) convert(path, kind string, v *cloudformation.Value) (any, error) {
+// convertValue returns v as the API has a property of that kind; nil if it is missing.
+func (c *converter) convertValue(path, kind string, v *cloudformation.Value) (any, error) {
 	element, isList := strings.CutPrefix(kind, "[]")
 	want := cloudformation.Scalar
 	if isList {
@@ -96,7 +96,7 @@ func (c *converter) convertScalar(path, kind string, v *cloudformation.Value) (a
 func (c *converter) convertList(path, element string, v *cloudformation.Value) ([]any, error) {
 	list := []any{}
 	for i, item := range v.Items {
-		value, err := c.convert(path+"["+strconv.Itoa(i)+"]", element, item)
+		value, err := c.convertValue(path+"["+strconv.Itoa(i)+"]", element, item)
 		if err != nil {
 			return nil, err
 		}
@@ -109,7 +109,7 @@ func (c *converter) convertList(path, element string, v *cloudformation.Value) (
 func (c *converter) convertMap(path string, v *cloudformation.Value) (object, error) {
 	m := object{}
 	for _, member := range v.Members {
-		value, err := c.convert(path+"."+member.Key, "", member.Value)
+		value, err := c.convertValue(path+"."+member.Key, "", member.Value)
 		if err != nil {
 			return nil, err
 		}
@@ -141,7 +141,7 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 		}
 		before, affectsJobs := len(c.missing), c.affectsJobs
 		c.affectsJobs = affectsJobs && !p.optional
-		value, err := c.convert(path+"."+p.name, p.kind, given)
+		value, err := c.convertValue(path+"."+p.name, p.kind, given)
 		c.affectsJobs = affectsJobs
 		if err != nil {
 			return nil, err

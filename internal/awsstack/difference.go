@@ -34,8 +34,8 @@ var repaired = []string{
 	"state", "priority", "computeEnvironmentOrder", "jobStateTimeLimitActions", "schedulingPolicyArn", "computeResources.maxvCpus", "totalQuantity", "fairsharePolicy",
 }
 
-// differences compares the description of a resource with the request that would create it.
-func differences(live, request object) []difference {
+// findDifferences compares the description of a resource with the request that would create it.
+func findDifferences(live, request object) []difference {
 	// This makes numbers and lists those of a response.
 	var want object
 	data, _ := json.Marshal(request) // The hash was made of the same.
@@ -50,30 +50,30 @@ func differences(live, request object) []difference {
 			want[member] = value
 		}
 	}
-	return compare("", live, want)
+	return compareValues("", live, want)
 }
 
-func compare(path string, was, is any) (found []difference) {
+func compareValues(path string, was, is any) (found []difference) {
 	wasObject, wasIs := was.(object)
 	isObject, isIs := is.(object)
 	if wasIs || isIs {
 		members := slices.AppendSeq(slices.Collect(maps.Keys(wasObject)), maps.Keys(isObject))
 		slices.Sort(members)
 		for _, member := range slices.Compact(members) {
-			found = append(found, compare(strings.TrimPrefix(path+"."+member, "."), wasObject[member], isObject[member])...)
+			found = append(found, compareValues(strings.TrimPrefix(path+"."+member, "."), wasObject[member], isObject[member])...)
 		}
 		return found
 	}
 	wasList, _ := was.([]any)
 	isList, _ := is.([]any)
-	if plain(path, was) != plain(path, is) || !slices.EqualFunc(wasList, isList, func(a, b any) bool { return len(compare(path, a, b)) == 0 }) {
+	if normalizeValue(path, was) != normalizeValue(path, is) || !slices.EqualFunc(wasList, isList, func(a, b any) bool { return len(compareValues(path, a, b)) == 0 }) {
 		return []difference{{path, was, is}}
 	}
 	return nil
 }
 
-// plain returns one spelling for all values that mean the same; nil for an empty one, and for a list.
-func plain(path string, v any) any {
+// normalizeValue returns one spelling for all values that mean the same; nil for an empty one, and for a list.
+func normalizeValue(path string, v any) any {
 	if _, isList := v.([]any); isList || v == "" || v == false || v == 0.0 {
 		return nil
 	}
@@ -118,7 +118,7 @@ func describeDifferences(found []difference, tags bool) []string {
 		if is, isNumber := d.is.(float64); wasNumber && isNumber {
 			text += fmt.Sprintf(" %.10g -> %.10g", was, is)
 		} else if d.path == "state" {
-			text += fmt.Sprintf(" %v -> %v", d.was, plain(d.path, d.is))
+			text += fmt.Sprintf(" %v -> %v", d.was, normalizeValue(d.path, d.is))
 		}
 		texts = append(texts, text)
 	}

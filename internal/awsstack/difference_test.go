@@ -12,7 +12,7 @@ func TestDifferencesInOddKeys(t *testing.T) {
 	t.Parallel()
 	live := object{"extra": object{"": "x", "é": "x"}, "metadata": object{"labels": object{"app.kind.": "a"}}}
 	const want = "Extra., Extra.é, Metadata.Labels.app.kind."
-	if got := strings.Join(describeDifferences(differences(live, object{}), false), ", "); got != want {
+	if got := strings.Join(describeDifferences(findDifferences(live, object{}), false), ", "); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -24,7 +24,7 @@ type jobGuard struct {
 	ended map[string]uint64
 }
 
-func (g *jobGuard) invoke(ctx context.Context, operation string, request []byte) ([]byte, error) {
+func (g *jobGuard) invokeGuarded(ctx context.Context, operation string, request []byte) ([]byte, error) {
 	if operation != "DeleteJobQueue" {
 		return g.next(ctx, operation, request)
 	}
@@ -48,8 +48,8 @@ func (g *jobGuard) invoke(ctx context.Context, operation string, request []byte)
 	return g.next(ctx, operation, request)
 }
 
-// refusal returns the errors that the guard would have given if it refused.
-func (g *jobGuard) refusal() error {
+// unfinishedJobsErrors returns the errors that the guard would have given if it refused.
+func (g *jobGuard) unfinishedJobsErrors() error {
 	var errs []error
 	for _, queue := range slices.Sorted(maps.Keys(g.ended)) {
 		errs = append(errs, unfinishedJobsError(queue, g.ended[queue]))

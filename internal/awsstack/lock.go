@@ -60,10 +60,10 @@ func acquireLock(ctx context.Context, records volleyv1.AwsServiceClient, stack s
 	l := &lock{records: records, name: lockPrefix + rand.Text(), text: lockText{Stack: stack}, stop: func() {}}
 	firstSeen := map[string]time.Time{}
 	for told := false; ; {
-		holder, err := l.findOther(ctx, firstSeen)
+		holder, err := l.findOtherHolder(ctx, firstSeen)
 		if err == nil && holder == nil {
-			if err = l.put(ctx, volleyv1.PutMode_PUT_MODE_UNSPECIFIED); err == nil {
-				holder, err = l.findOther(ctx, firstSeen)
+			if err = l.writeLockRecord(ctx, volleyv1.PutMode_PUT_MODE_UNSPECIFIED); err == nil {
+				holder, err = l.findOtherHolder(ctx, firstSeen)
 			}
 			if err == nil && holder == nil {
 				l.startRenewing(ctx)
@@ -86,8 +86,8 @@ func acquireLock(ctx context.Context, records volleyv1.AwsServiceClient, stack s
 	}
 }
 
-// findOther returns the lock of another apply, or nil, and removes expired ones. firstSeen is by name and text of a record.
-func (l *lock) findOther(ctx context.Context, firstSeen map[string]time.Time) (other *lockText, _ error) {
+// findOtherHolder returns the lock of another apply, or nil, and removes expired ones. firstSeen is by name and text of a record.
+func (l *lock) findOtherHolder(ctx context.Context, firstSeen map[string]time.Time) (other *lockText, _ error) {
 	list, err := l.records.ListAwsRecords(ctx, &volleyv1.ListAwsRecordsRequest{Kind: stackKind})
 	if err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func (l *lock) findOther(ctx context.Context, firstSeen map[string]time.Time) (o
 	return other, nil
 }
 
-func (l *lock) put(ctx context.Context, mode volleyv1.PutMode) error {
+func (l *lock) writeLockRecord(ctx context.Context, mode volleyv1.PutMode) error {
 	l.text.Renewals++
 	text, _ := json.Marshal(l.text) // It has a text and a number.
 	began := time.Now().Round(0)
@@ -123,14 +123,14 @@ func (l *lock) put(ctx context.Context, mode volleyv1.PutMode) error {
 	return err
 }
 
-// confirm renews the lock if that is due. It is called before each call, so that a process that was suspended writes no more.
-func (l *lock) confirm(ctx context.Context) error {
+// renewIfDue renews the lock if that is due. It is called before each call, so that a process that was suspended writes no more.
+func (l *lock) renewIfDue(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.renewedAt).Abs() < lockRenewal {
 		return nil
 	}
-	err := l.put(ctx, volleyv1.PutMode_PUT_MODE_UPDATE)
+	err := l.writeLockRecord(ctx, volleyv1.PutMode_PUT_MODE_UPDATE)
 	if status.Code(err) == codes.NotFound {
 		return errLockLost
 	}
@@ -146,7 +146,7 @@ func (l *lock) startRenewing(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-time.After(lockRenewal):
-				_ = l.confirm(ctx) // The next call meets the error.
+				_ = l.renewIfDue(ctx) // The next call meets the error.
 			}
 		}
 	})
@@ -169,7 +169,7 @@ type lockedConn struct {
 
 // Invoke implements grpc.ClientConnInterface.
 func (c lockedConn) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
-	if err := c.lock.confirm(ctx); err != nil {
+	if err := c.lock.renewIfDue(ctx); err != nil {
 		return err
 	}
 	return c.ClientConnInterface.Invoke(ctx, method, request, response, opts...)

@@ -82,7 +82,7 @@ func TestLockHasOneHolderAndExpires(t *testing.T) {
 			})
 		}
 		contenders.Wait()
-		if err := suspended.confirm(ctx); !errors.Is(err, errLockLost) || waiters.Load() != 5 || len(records.byName) > 0 {
+		if err := suspended.renewIfDue(ctx); !errors.Is(err, errLockLost) || waiters.Load() != 5 || len(records.byName) > 0 {
 			t.Errorf("the first holder gets %v; %d have waited for it; left: %v", err, waiters.Load(), records.byName)
 		}
 	})

@@ -32,16 +32,16 @@ type reconciler struct {
 	startError func(request []byte) string
 }
 
-func (r *reconciler) encode() string {
+func (r *reconciler) encodeRecord() string {
 	data, _ := json.Marshal(r.record) // It has only texts and numbers.
 	return string(data)
 }
 
-// save stores the record if it has changed. A stack that has nothing has no record.
-func (r *reconciler) save(ctx context.Context) (err error) {
+// saveRecord stores the record if it has changed. A stack that has nothing has no record.
+func (r *reconciler) saveRecord(ctx context.Context) (err error) {
 	var text string
 	if len(r.record.Resources) > 0 || len(r.record.Exports) > 0 {
-		text = r.encode()
+		text = r.encodeRecord()
 	}
 	switch text {
 	case r.saved:
@@ -105,10 +105,10 @@ func (r *reconciler) noteWarnings(file string, w *wanted) {
 	}
 }
 
-// put creates or updates a resource, and returns its ARN.
-func (r *reconciler) put(ctx context.Context, w *wanted) (arn string, err error) {
+// applyResource creates or updates a resource, and returns its ARN.
+func (r *reconciler) applyResource(ctx context.Context, w *wanted) (arn string, err error) {
 	for name, other := range r.others {
-		if other.find(w.Type, w.name) != nil {
+		if other.findResource(w.Type, w.name) != nil {
 			return "", fmt.Errorf("the %s %s belongs to the stack %s: give it another name, or pass --stack %[3]s", w.kind.noun(), w.name, name)
 		}
 	}
@@ -121,15 +121,15 @@ func (r *reconciler) put(ctx context.Context, w *wanted) (arn string, err error)
 	if err != nil {
 		return "", err
 	}
-	o := r.own(w)
+	o := r.ownedEntryOf(w)
 	o.ID, o.Hash, o.Retain, o.TagKeys = w.ID, w.hash, w.retain, slices.Sorted(maps.Keys(w.tags))
 	r.report.Changes = append(r.report.Changes, change)
 	return r.api.ARN(w.kind.kind, change.Name), nil
 }
 
-// own returns the entry of w in the record, which it adds if there is none.
-func (r *reconciler) own(w *wanted) *ownedResource {
-	o := r.record.find(w.Type, w.name)
+// ownedEntryOf returns the entry of w in the record, which it adds if there is none.
+func (r *reconciler) ownedEntryOf(w *wanted) *ownedResource {
+	o := r.record.findResource(w.Type, w.name)
 	if o == nil {
 		o = &ownedResource{ID: w.ID, Type: w.Type, Name: w.name, Retain: w.retain}
 		r.record.Resources = append(r.record.Resources, o)
@@ -143,7 +143,7 @@ func (r *reconciler) beginChange(ctx context.Context, o *ownedResource, w *wante
 		o.Hash = ""
 	}
 	o.TagKeys = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(o.TagKeys, maps.Keys(w.tags)))))
-	return r.save(ctx)
+	return r.saveRecord(ctx)
 }
 
 // actionFor says what becomes of w if it differs from what there is.
@@ -151,7 +151,7 @@ func (r *reconciler) actionFor(w *wanted, exists bool) (Action, error) {
 	switch {
 	case !exists:
 		return Created, nil
-	case r.record.find(w.Type, w.name) != nil:
+	case r.record.findResource(w.Type, w.name) != nil:
 		return Updated, nil
 	case r.adopt:
 		return Adopted, nil
@@ -176,10 +176,10 @@ func (r *reconciler) putResource(ctx context.Context, w *wanted, change *Change)
 			return err
 		}
 	}
-	o := r.own(w)
+	o := r.ownedEntryOf(w)
 	liveTags, _ := live["tags"].(object)
 	add, remove := w.tagChanges(liveTags, o.TagKeys)
-	found := differences(live, w.request)
+	found := findDifferences(live, w.request)
 	same := o.Hash == w.hash && !hasDrifted(found)
 	if same && len(add)+len(remove) == 0 {
 		change.Action = Unchanged
@@ -198,7 +198,7 @@ func (r *reconciler) putResource(ctx context.Context, w *wanted, change *Change)
 }
 
 func (r *reconciler) createResource(ctx context.Context, w *wanted) error {
-	o := r.own(w)
+	o := r.ownedEntryOf(w)
 	if err := r.beginChange(ctx, o, w, false); err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (r *reconciler) createResource(ctx context.Context, w *wanted) error {
 		// The stack keeps its claim to the name only if it may have created the resource.
 		live, unsure := w.kind.describe(ctx, r.api, w.name)
 		if unsure == nil && live == nil || strings.Contains(err.Error(), "already exists") {
-			r.record.forget(o)
+			r.record.forgetResource(o)
 		}
 	}
 	return err
@@ -216,7 +216,7 @@ func (r *reconciler) createResource(ctx context.Context, w *wanted) error {
 // activeRevisions returns the active revisions of a job definition in ascending order, and the number of the
 // newest of all. o may be nil; otherwise its list of revisions is brought up to date.
 func (r *reconciler) activeRevisions(ctx context.Context, name string, o *ownedResource) (active []revision, newest int64, err error) {
-	all, err := r.api.revisions(ctx, name)
+	all, err := r.api.listRevisions(ctx, name)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -246,27 +246,27 @@ func (r *reconciler) activeRevisions(ctx context.Context, name string, o *ownedR
 // putDefinition is putResource for a job definition, and adds the revision to the name in change. The new revision is
 // registered before the old one is deregistered, so that a submit by name always finds one.
 func (r *reconciler) putDefinition(ctx context.Context, w *wanted, change *Change) error {
-	active, newest, err := r.activeRevisions(ctx, w.name, r.record.find(w.Type, w.name))
+	active, newest, err := r.activeRevisions(ctx, w.name, r.record.findResource(w.Type, w.name))
 	if err != nil {
 		return err
 	}
 	if change.Action, err = r.actionFor(w, len(active) > 0); err != nil {
 		return err
 	}
-	o := r.own(w)
+	o := r.ownedEntryOf(w)
 	if o.Hash == w.hash {
 		if change.Action, err = r.tagRevision(ctx, o, w, active); change.Action == Updated {
 			change.Properties = describeDifferences(nil, true)
 		}
 	} else if change.Properties, err = r.compareRevision(ctx, o, w); err == nil {
-		err = r.register(ctx, o, w, newest)
+		err = r.registerRevision(ctx, o, w, newest)
 	}
 	if err != nil {
 		return err
 	}
 	for len(o.Revisions) > 1 {
 		if !w.keepRevisions {
-			if err := r.api.call(ctx, "DeregisterJobDefinition", object{"jobDefinition": r.api.revisionARN(w.name, o.Revisions[0])}); err != nil {
+			if err := r.api.callOperation(ctx, "DeregisterJobDefinition", object{"jobDefinition": r.api.revisionARN(w.name, o.Revisions[0])}); err != nil {
 				return err
 			}
 		}
@@ -284,7 +284,7 @@ func (r *reconciler) compareRevision(ctx context.Context, o *ownedResource, w *w
 	live, err := r.api.describeRevision(ctx, w.name, o.Revisions[len(o.Revisions)-1])
 	liveTags, _ := live["tags"].(object)
 	add, remove := w.tagChanges(liveTags, o.TagKeys)
-	return describeDifferences(differences(live, w.request), len(add)+len(remove) > 0), err
+	return describeDifferences(findDifferences(live, w.request), len(add)+len(remove) > 0), err
 }
 
 func (r *reconciler) tagRevision(ctx context.Context, o *ownedResource, w *wanted, active []revision) (Action, error) {
@@ -299,16 +299,16 @@ func (r *reconciler) tagRevision(ctx context.Context, o *ownedResource, w *wante
 	return Updated, r.api.changeTags(ctx, r.api.revisionARN(w.name, current.Revision), add, remove)
 }
 
-func (r *reconciler) register(ctx context.Context, o *ownedResource, w *wanted, newest int64) error {
+func (r *reconciler) registerRevision(ctx context.Context, o *ownedResource, w *wanted, newest int64) error {
 	// The hash stays that of the old revision, which a refusal leaves as it is.
 	o.RegistersAfter = &newest
-	if err := r.save(ctx); err != nil {
+	if err := r.saveRecord(ctx); err != nil {
 		return err
 	}
 	var registered revision
-	if err := r.api.read(ctx, "RegisterJobDefinition", w.request, &registered); err != nil {
+	if err := r.api.callAndDecode(ctx, "RegisterJobDefinition", w.request, &registered); err != nil {
 		if _, _, unsure := r.activeRevisions(ctx, w.name, o); unsure == nil && len(o.Revisions) == 0 {
-			r.record.forget(o)
+			r.record.forgetResource(o)
 		}
 		return err
 	}
@@ -316,8 +316,8 @@ func (r *reconciler) register(ctx context.Context, o *ownedResource, w *wanted, 
 	return nil
 }
 
-// removeOthers removes what the stack owns beside kept, users before what they use. It goes on after an error.
-func (r *reconciler) removeOthers(ctx context.Context, kept []*wanted) error {
+// deleteUnwanted removes what the stack owns beside kept, users before what they use. It goes on after an error.
+func (r *reconciler) deleteUnwanted(ctx context.Context, kept []*wanted) error {
 	others := slices.DeleteFunc(slices.Clone(r.record.Resources), func(o *ownedResource) bool {
 		return slices.ContainsFunc(kept, func(w *wanted) bool { return w.Type == o.Type && w.name == o.Name })
 	})
@@ -332,7 +332,7 @@ func (r *reconciler) removeOthers(ctx context.Context, kept []*wanted) error {
 		change := Change{Action: Deleted, ID: o.ID, Noun: kind.noun(), Name: o.Name}
 		if retain || o.Name == kind.builtIn {
 			change.Action = Retained
-		} else if err := r.remove(ctx, kind, o); err != nil {
+		} else if err := r.deleteResource(ctx, kind, o); err != nil {
 			if errs = append(errs, fmt.Errorf("%s: delete the %s %s: %w", o.ID, kind.noun(), o.Name, err)); ctx.Err() != nil {
 				break
 			}
@@ -341,17 +341,17 @@ func (r *reconciler) removeOthers(ctx context.Context, kept []*wanted) error {
 		if kind.kind == awsid.JobQueue {
 			change.Jobs = r.jobs.ended[o.Name]
 		}
-		r.record.forget(o)
+		r.record.forgetResource(o)
 		r.report.Changes = append(r.report.Changes, change)
 	}
 	return errors.Join(errs...)
 }
 
-func (r *reconciler) remove(ctx context.Context, kind *resourceType, o *ownedResource) error {
+func (r *reconciler) deleteResource(ctx context.Context, kind *resourceType, o *ownedResource) error {
 	if kind.kind == awsid.JobDefinition {
 		_, _, err := r.activeRevisions(ctx, o.Name, o)
 		for i := 0; err == nil && i < len(o.Revisions); i++ {
-			err = r.api.call(ctx, "DeregisterJobDefinition", object{"jobDefinition": r.api.revisionARN(o.Name, o.Revisions[i])})
+			err = r.api.callOperation(ctx, "DeregisterJobDefinition", object{"jobDefinition": r.api.revisionARN(o.Name, o.Revisions[i])})
 		}
 		return err
 	}
@@ -361,7 +361,7 @@ func (r *reconciler) remove(ctx context.Context, kind *resourceType, o *ownedRes
 	}
 	// It may stay behind disabled.
 	o.Hash = ""
-	if err := r.save(ctx); err != nil {
+	if err := r.saveRecord(ctx); err != nil {
 		return err
 	}
 	return kind.remove(ctx, r.api, o.Name, live)

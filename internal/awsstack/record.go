@@ -46,15 +46,15 @@ type ownedResource struct {
 	RegistersAfter *int64 `json:"registersAfter,omitempty"`
 }
 
-// find returns nil if the stack has no such resource.
-func (r *record) find(kind, name string) *ownedResource {
+// findResource returns nil if the stack has no such resource.
+func (r *record) findResource(kind, name string) *ownedResource {
 	if i := slices.IndexFunc(r.Resources, func(o *ownedResource) bool { return o.Type == kind && o.Name == name }); i >= 0 {
 		return r.Resources[i]
 	}
 	return nil
 }
 
-func (r *record) forget(o *ownedResource) {
+func (r *record) forgetResource(o *ownedResource) {
 	r.Resources = slices.DeleteFunc(r.Resources, func(other *ownedResource) bool { return other == o })
 }
 

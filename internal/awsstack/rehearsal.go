@@ -69,7 +69,7 @@ func (c *rehearsal) Invoke(ctx context.Context, method string, request, response
 		if err := c.check(message); err != nil {
 			return err
 		}
-		return c.write(ctx, method, request, response)
+		return c.rehearseWrite(ctx, method, request, response)
 	}
 	err = c.conn.Invoke(ctx, method, request, response, opts...)
 	if in, _ := request.(*volleyv1.ListAwsRecordsRequest); err == nil && in.GetKind() == policyKind {
@@ -80,7 +80,7 @@ func (c *rehearsal) Invoke(ctx context.Context, method string, request, response
 	return err
 }
 
-func (c *rehearsal) write(ctx context.Context, method string, request, response any) error {
+func (c *rehearsal) rehearseWrite(ctx context.Context, method string, request, response any) error {
 	switch r := request.(type) {
 	case *volleyv1.PutQueueRequest:
 		return c.putQueue(ctx, r)
@@ -112,7 +112,7 @@ func (c *rehearsal) write(ctx context.Context, method string, request, response 
 		return status.Errorf(codes.FailedPrecondition, "it is used by %s: wait for them or cancel them", render.Plural(old.GetJobs(), "unfinished job"))
 	case *volleyv1.RegisterDefinitionRequest:
 		out, _ := response.(*volleyv1.RegisterDefinitionResponse)
-		return c.register(ctx, r.GetDefinition().GetName(), out)
+		return c.rehearseRegistration(ctx, r.GetDefinition().GetName(), out)
 	case *volleyv1.DeregisterDefinitionRequest, *volleyv1.ChangeTagsRequest,
 		*volleyv1.PutShareRequest, *volleyv1.DeleteShareRequest, *volleyv1.PutSharePolicyRequest:
 		// Nothing reads these again.
@@ -206,8 +206,8 @@ func (c *rehearsal) findLimit(ctx context.Context, name string) (*volleyv1.Limit
 	return r.GetLimits()[0], nil
 }
 
-// register answers with the revision after the newest.
-func (c *rehearsal) register(ctx context.Context, name string, out *volleyv1.RegisterDefinitionResponse) error {
+// rehearseRegistration answers with the revision after the newest.
+func (c *rehearsal) rehearseRegistration(ctx context.Context, name string, out *volleyv1.RegisterDefinitionResponse) error {
 	r, err := volleyv1.NewDefinitionServiceClient(c.conn).ListDefinitions(ctx, &volleyv1.ListDefinitionsRequest{Name: name, NewestFirst: true, PageSize: 1})
 	out.Definition = &volleyv1.Definition{Name: name, Revision: 1}
 	for _, newest := range r.GetDefinitions() {

@@ -66,7 +66,7 @@ func (t *resourceType) noun() string { return strings.ReplaceAll(string(t.kind),
 
 func createBy(operation string) func(context.Context, batchAPI, string, object) error {
 	return func(ctx context.Context, api batchAPI, _ string, request object) error {
-		return api.call(ctx, operation, request)
+		return api.callOperation(ctx, operation, request)
 	}
 }
 
@@ -91,12 +91,12 @@ func withDefaults(request, defaults object) object {
 // disableAndRemove deletes what must be disabled first. What cannot be deleted is enabled again, since it is in use.
 func disableAndRemove(shape, nameMember string) func(context.Context, batchAPI, string, object) error {
 	return func(ctx context.Context, api batchAPI, name string, live object) error {
-		if err := api.call(ctx, "Update"+shape, object{nameMember: name, "state": "DISABLED"}); err != nil {
+		if err := api.callOperation(ctx, "Update"+shape, object{nameMember: name, "state": "DISABLED"}); err != nil {
 			return err
 		}
-		err := api.call(ctx, "Delete"+shape, object{nameMember: name})
+		err := api.callOperation(ctx, "Delete"+shape, object{nameMember: name})
 		if err != nil && live["state"] == "ENABLED" {
-			err = errors.Join(err, api.call(ctx, "Update"+shape, object{nameMember: name, "state": "ENABLED"}))
+			err = errors.Join(err, api.callOperation(ctx, "Update"+shape, object{nameMember: name, "state": "ENABLED"}))
 		}
 		return err
 	}
@@ -107,15 +107,15 @@ func describePolicy(ctx context.Context, api batchAPI, name string) (object, err
 }
 
 func updatePolicy(ctx context.Context, api batchAPI, name string, _, request object) error {
-	return api.call(ctx, "UpdateSchedulingPolicy", withDefaults(request, object{"arn": api.ARN(awsid.SchedulingPolicy, name), "fairsharePolicy": object{}}))
+	return api.callOperation(ctx, "UpdateSchedulingPolicy", withDefaults(request, object{"arn": api.ARN(awsid.SchedulingPolicy, name), "fairsharePolicy": object{}}))
 }
 
 func removePolicy(ctx context.Context, api batchAPI, name string, _ object) error {
-	return api.call(ctx, "DeleteSchedulingPolicy", object{"arn": api.ARN(awsid.SchedulingPolicy, name)})
+	return api.callOperation(ctx, "DeleteSchedulingPolicy", object{"arn": api.ARN(awsid.SchedulingPolicy, name)})
 }
 
 func describeConsumable(ctx context.Context, api batchAPI, name string) (live object, err error) {
-	err = api.read(ctx, "DescribeConsumableResource", object{"consumableResource": name}, &live)
+	err = api.callAndDecode(ctx, "DescribeConsumableResource", object{"consumableResource": name}, &live)
 	// AWS Batch has one code for all errors of clients.
 	if err != nil && strings.Contains(err.Error(), "does not exist") {
 		return nil, nil
@@ -124,11 +124,11 @@ func describeConsumable(ctx context.Context, api batchAPI, name string) (live ob
 }
 
 func updateConsumable(ctx context.Context, api batchAPI, name string, _, request object) error {
-	return api.call(ctx, "UpdateConsumableResource", object{"consumableResource": name, "operation": "SET", "quantity": request["totalQuantity"]})
+	return api.callOperation(ctx, "UpdateConsumableResource", object{"consumableResource": name, "operation": "SET", "quantity": request["totalQuantity"]})
 }
 
 func removeConsumable(ctx context.Context, api batchAPI, name string, _ object) error {
-	return api.call(ctx, "DeleteConsumableResource", object{"consumableResource": name})
+	return api.callOperation(ctx, "DeleteConsumableResource", object{"consumableResource": name})
 }
 
 func describeEnvironment(ctx context.Context, api batchAPI, name string) (object, error) {
@@ -136,10 +136,10 @@ func describeEnvironment(ctx context.Context, api batchAPI, name string) (object
 }
 
 func createEnvironment(ctx context.Context, api batchAPI, name string, request object) error {
-	if err := api.call(ctx, "CreateComputeEnvironment", request); err != nil || request["updatePolicy"] == nil {
+	if err := api.callOperation(ctx, "CreateComputeEnvironment", request); err != nil || request["updatePolicy"] == nil {
 		return err
 	}
-	return api.call(ctx, "UpdateComputeEnvironment", object{"computeEnvironment": name, "updatePolicy": request["updatePolicy"]})
+	return api.callOperation(ctx, "UpdateComputeEnvironment", object{"computeEnvironment": name, "updatePolicy": request["updatePolicy"]})
 }
 
 // updateEnvironment empties the settings that have left the template, since an update keeps those that it does not name.
@@ -160,7 +160,7 @@ func updateEnvironment(ctx context.Context, api batchAPI, name string, live, req
 		}
 		update["computeResources"] = withDefaults(wanted, empty)
 	}
-	return api.call(ctx, "UpdateComputeEnvironment", update)
+	return api.callOperation(ctx, "UpdateComputeEnvironment", update)
 }
 
 func emptyLike(v any) any {
@@ -190,5 +190,5 @@ func checkQueueUpdate(live, request object) error {
 }
 
 func updateQueue(ctx context.Context, api batchAPI, name string, _, request object) error {
-	return api.call(ctx, "UpdateJobQueue", withDefaults(request, object{"jobQueue": name, "state": "ENABLED", "jobStateTimeLimitActions": []any{}}))
+	return api.callOperation(ctx, "UpdateJobQueue", withDefaults(request, object{"jobQueue": name, "state": "ENABLED", "jobStateTimeLimitActions": []any{}}))
 }

@@ -110,7 +110,7 @@ type Report struct {
 // Apply makes the stack's resources those of the template. Values that are not given stay those of the last apply.
 // The report is never nil.
 func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, given Values) (*Report, error) {
-	return s.run(ctx, func(r *reconciler) error {
+	return s.rehearseAndRun(ctx, func(r *reconciler) error {
 		if err := checkSpelling(t, r.record); err != nil {
 			return err
 		}
@@ -132,58 +132,58 @@ func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, given Valu
 
 // Delete deletes the stack and its resources. The report is never nil.
 func (s Stack) Delete(ctx context.Context) (*Report, error) {
-	return s.run(ctx, func(r *reconciler) error {
+	return s.rehearseAndRun(ctx, func(r *reconciler) error {
 		if err := r.setExports(nil); err != nil {
 			return err
 		}
-		return r.removeOthers(ctx, nil)
+		return r.deleteUnwanted(ctx, nil)
 	})
 }
 
-// run calls work in a rehearsal, and then for real.
-func (s Stack) run(ctx context.Context, work func(*reconciler) error) (*Report, error) {
+// rehearseAndRun calls work in a rehearsal, and then for real.
+func (s Stack) rehearseAndRun(ctx context.Context, work func(*reconciler) error) (*Report, error) {
 	name := cmp.Or(s.Name, nameOfFile(s.Source))
 	if !stackNameRE.MatchString(name) {
 		return &Report{}, fmt.Errorf("%.140q %w: give --stack 1 to 128 letters, digits, '-' and '_'", name, ErrBadName)
 	}
 	conn := s.Conn
 	if !s.DryRun {
-		l, err := s.lock(ctx, name)
+		l, err := s.lockUnchanged(ctx, name)
 		if err != nil {
 			return &Report{}, err
 		}
 		defer l.release(ctx)
 		conn = lockedConn{conn, l}
 	}
-	plan, err := s.open(ctx, name, newRehearsal(conn, s.CheckRequest))
+	plan, err := s.newReconciler(ctx, name, newRehearsal(conn, s.CheckRequest))
 	if err == nil {
 		err = work(plan)
 	}
 	if err == nil {
-		err = plan.save(ctx)
+		err = plan.saveRecord(ctx)
 	}
 	if err != nil {
 		return &Report{}, err
 	}
 	if !s.TerminateJobs {
-		err = plan.jobs.refusal()
+		err = plan.jobs.unfinishedJobsErrors()
 	}
 	if s.DryRun || err != nil {
 		plan.report.Planned = true
 		return plan.report, err
 	}
-	r, err := s.open(ctx, name, conn)
+	r, err := s.newReconciler(ctx, name, conn)
 	if err != nil {
 		return &Report{}, err
 	}
 	r.jobs.refuses = !s.TerminateJobs
 	err = work(r)
 	// What is done is recorded after an error too. If this fails as well, the next apply finds it out.
-	return r.report, cmp.Or(err, r.save(ctx))
+	return r.report, cmp.Or(err, r.saveRecord(ctx))
 }
 
-// lock fails if another apply changes the stack while this one waits, since neither user would know whose values are in force.
-func (s Stack) lock(ctx context.Context, name string) (*lock, error) {
+// lockUnchanged fails if another apply changes the stack while this one waits, since neither user would know whose values are in force.
+func (s Stack) lockUnchanged(ctx context.Context, name string) (*lock, error) {
 	records := volleyv1.NewAwsServiceClient(s.Conn)
 	request := &volleyv1.ListAwsRecordsRequest{Kind: stackKind, Name: name}
 	before, err := records.ListAwsRecords(ctx, request)
@@ -210,7 +210,7 @@ var ErrBadName = errors.New("cannot be the name of a stack")
 
 var stackNameRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,127}$`)
 
-func (s Stack) open(ctx context.Context, name string, conn grpc.ClientConnInterface) (*reconciler, error) {
+func (s Stack) newReconciler(ctx context.Context, name string, conn grpc.ClientConnInterface) (*reconciler, error) {
 	api := volleyv1.NewAwsServiceClient(conn)
 	records, err := loadRecords(ctx, api)
 	if err != nil {
@@ -224,7 +224,7 @@ func (s Stack) open(ctx context.Context, name string, conn grpc.ClientConnInterf
 		if s.Name == "" && r.record.Source != s.Source {
 			return nil, fmt.Errorf("the stack %s was made from %s: pass --stack %[1]s if this is the same template, or --stack with another name", name, r.record.Source)
 		}
-		r.saved = r.encode()
+		r.saved = r.encodeRecord()
 	}
 	delete(r.others, name)
 	r.record.Source = cmp.Or(s.Source, r.record.Source)
@@ -237,7 +237,7 @@ func (s Stack) open(ctx context.Context, name string, conn grpc.ClientConnInterf
 	}
 	r.record.Region = scope.Region
 	r.jobs = &jobGuard{next: s.NewInvoker(conn, scope), queues: volleyv1.NewQueueServiceClient(conn), ended: map[string]uint64{}}
-	r.api = batchAPI{scope, r.jobs.invoke}
+	r.api = batchAPI{scope, r.jobs.invokeGuarded}
 	return r, nil
 }
 
@@ -285,7 +285,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 				return t.Errorf(w.Line, "%s and %s are both the %s %s", applied[i].ID, w.ID, w.kind.noun(), w.name)
 			}
 			r.addImports(e.Imported(), values.Imports)
-			if arn, err = r.put(ctx, w); err != nil {
+			if arn, err = r.applyResource(ctx, w); err != nil {
 				return fmt.Errorf("%s:%d: %s: %w", t.File, w.Line, w.ID, err)
 			}
 			applied = append(applied, w)
@@ -302,7 +302,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 		return err
 	}
 	r.report.LeftOut = left
-	if err = r.removeOthers(ctx, applied); err == nil {
+	if err = r.deleteUnwanted(ctx, applied); err == nil {
 		// Now nothing uses the imports of an earlier apply.
 		r.record.Imports = nil
 	}

@@ -48,7 +48,7 @@ func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, s
 		return nil, err
 	}
 	if properties.Kind != cloudformation.None {
-		request, err := c.convert(r.ID, w.kind.shape, properties)
+		request, err := c.convertValue(r.ID, w.kind.shape, properties)
 		if err != nil {
 			return nil, err
 		}

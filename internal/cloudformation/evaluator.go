@@ -103,7 +103,7 @@ func (e *Evaluator) Evaluate(v *Value) (*Value, error) {
 func (e *Evaluator) Condition(body *Value) (*Value, error) {
 	name := body.Get("Condition")
 	if name == nil {
-		return scalar(body.Line, "true"), nil
+		return newScalar(body.Line, "true"), nil
 	}
 	v, err := e.namedCondition(name)
 	return v, e.template.withFile(err)
@@ -120,7 +120,7 @@ type Output struct {
 // Outputs returns those whose condition is not false, in the order of the file.
 func (e *Evaluator) Outputs() ([]Output, error) {
 	var outputs []Output
-	for _, m := range e.template.section("Outputs") {
+	for _, m := range e.template.sectionEntries("Outputs") {
 		condition, err := e.Condition(m.Value)
 		if err != nil {
 			return nil, err
@@ -130,7 +130,7 @@ func (e *Evaluator) Outputs() ([]Output, error) {
 		case condition.Text == "false":
 			continue
 		case strings.HasPrefix(m.Key, "Fn::"):
-			o.Value = unknown(m.Line, FromAWS, m.Key)
+			o.Value = newUnknown(m.Line, FromAWS, m.Key)
 		case condition.Kind != Unknown:
 			if o.Value, err = e.Evaluate(m.Value.Get("Value")); err != nil {
 				return nil, err
@@ -241,7 +241,7 @@ func (e *Evaluator) eval(v *Value) (result *Value, err error) {
 
 func (e *Evaluator) evalData(v *Value) (*Value, error) {
 	if v.Get("Fn::Transform") != nil {
-		return unknown(v.Line, FromAWS, "Fn::Transform"), nil
+		return newUnknown(v.Line, FromAWS, "Fn::Transform"), nil
 	}
 	result := &Value{Kind: v.Kind, Line: v.Line, Text: v.Text, bare: v.bare}
 	for _, item := range v.Items {
@@ -295,7 +295,7 @@ func (e *Evaluator) evalFunction(function string, line int, argument *Value) (*V
 	case "Fn::Contains", "Fn::EachMemberEquals", "Fn::EachMemberIn":
 		return e.evalSingle(line, argument, func(line int, arguments *Value) (*Value, error) { return evalMembership(function, line, arguments) })
 	case "Fn::GetAZs", "Fn::Cidr", "Fn::Transform", "Fn::RefAll", "Fn::ValueOf", "Fn::ValueOfAll":
-		return unknown(line, FromAWS, function), nil
+		return newUnknown(line, FromAWS, function), nil
 	}
 	return nil, errorAt(line, "%.80q is not a function of CloudFormation", function)
 }
@@ -338,7 +338,7 @@ func (e *Evaluator) evalText(function string, v *Value) (*Value, error) {
 func (e *Evaluator) evalLookup(function string, line int, argument *Value) (*Value, error) {
 	name, err := e.eval(argument)
 	if err == nil && function == "Fn::GetAtt" && name.Kind == List {
-		name, err = joinTexts(function, line, scalar(line, "."), name.Items)
+		name, err = joinTexts(function, line, newScalar(line, "."), name.Items)
 	}
 	if err == nil {
 		err = checkKind(function, Scalar, name)
@@ -347,19 +347,19 @@ func (e *Evaluator) evalLookup(function string, line int, argument *Value) (*Val
 	case err != nil || name.Kind == Unknown:
 		return name, err
 	case function == "Fn::ImportValue":
-		return e.lookUpImport(scalar(line, name.Text).secretIf(name.Secret)), nil
+		return e.lookUpImport(newScalar(line, name.Text).secretIf(name.Secret)), nil
 	case function == "Fn::GetAtt" && !strings.Contains(name.Text, "."):
 		return nil, errorAt(line, "Fn::GetAtt takes RESOURCE.ATTRIBUTE, not %.80q", name.Text)
 	}
-	return e.lookUp(line, name.Text)
+	return e.lookUpName(line, name.Text)
 }
 
 func (e *Evaluator) lookUpImport(name *Value) *Value {
 	if value, ok := e.in.Imports[name.Text]; ok {
 		e.imported[name.Text] = true
-		return scalar(name.Line, value).secretIf(IsSecretImport(name.Text))
+		return newScalar(name.Line, value).secretIf(IsSecretImport(name.Text))
 	}
-	return unknown(name.Line, FromImport, name.ShownText())
+	return newUnknown(name.Line, FromImport, name.ShownText())
 }
 
 // IsSecretImport reports whether a key of [Inputs.Imports] is that of a dynamic reference to a secret.
@@ -367,8 +367,8 @@ func IsSecretImport(name string) bool {
 	return strings.HasPrefix(name, "secretsmanager:") || strings.HasPrefix(name, "ssm-secure:")
 }
 
-// lookUp returns a parameter, a pseudo parameter, a resource, or ID.ATTRIBUTE.
-func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
+// lookUpName returns a parameter, a pseudo parameter, a resource, or ID.ATTRIBUTE.
+func (e *Evaluator) lookUpName(line int, name string) (*Value, error) {
 	if v := e.pseudoParameter(line, name); v != nil {
 		return v, nil
 	}
@@ -376,13 +376,13 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 		return e.parameterValue(line, name, parameter)
 	}
 	if value, ok := e.in.Attributes[name]; ok {
-		return scalar(line, value), nil
+		return newScalar(line, value), nil
 	}
 	id, _, _ := strings.Cut(name, ".")
 	r := e.template.resources[id]
 	if r == nil {
 		if e.template.HasMacros() {
-			return unknown(line, FromAttribute, name), nil
+			return newUnknown(line, FromAttribute, name), nil
 		}
 		return nil, errorAt(line, "the template has no parameter or resource %.80q", id)
 	}
@@ -392,20 +392,20 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 	if r.Type == secretType && name == id+".Id" {
 		name = id
 		if value, ok := e.in.Attributes[id]; ok {
-			return scalar(line, value), nil
+			return newScalar(line, value), nil
 		}
 	}
 	if property, named := nameProperties[r.Type]; named && name == id && r.Body.Get("Properties").Get(property) != nil {
 		value, err := e.eval(r.Body.Get("Properties").Get(property))
 		if err == nil && r.Type == secretType && value.Kind == Scalar {
 			// AWS appends six random characters, which templates and the coordinator cut off.
-			value = scalar(line, e.serviceARN("secretsmanager", "secret:"+value.Text+"-volley")).secretIf(value.Secret)
+			value = newScalar(line, e.serviceARN("secretsmanager", "secret:"+value.Text+"-volley")).secretIf(value.Secret)
 		}
 		if err != nil || value.Kind != None {
 			return value, err
 		}
 	}
-	return unknown(line, FromAttribute, name), nil
+	return newUnknown(line, FromAttribute, name), nil
 }
 
 func (e *Evaluator) serviceARN(service, resource string) string {
@@ -419,22 +419,22 @@ func (e *Evaluator) pseudoParameter(line int, name string) *Value {
 	case "AWS::NotificationARNs":
 		return &Value{Kind: List, Line: line}
 	case "AWS::AccountId":
-		return scalar(line, e.in.Account)
+		return newScalar(line, e.in.Account)
 	case "AWS::Region":
-		return scalar(line, e.in.Region)
+		return newScalar(line, e.in.Region)
 	case "AWS::Partition":
-		return scalar(line, e.in.Partition)
+		return newScalar(line, e.in.Partition)
 	case "AWS::StackName":
-		return scalar(line, e.in.StackName)
+		return newScalar(line, e.in.StackName)
 	case "AWS::StackId":
 		arn := e.serviceARN("cloudformation", "stack/"+e.in.StackName+"/")
 		// Templates cut the UUID out to make names, so it must be the same every time.
-		return scalar(line, arn+uuid.NewSHA1(uuid.NameSpaceURL, []byte(e.in.StackName)).String())
+		return newScalar(line, arn+uuid.NewSHA1(uuid.NameSpaceURL, []byte(e.in.StackName)).String())
 	case "AWS::URLSuffix":
 		if e.in.Partition == "aws-cn" {
-			return scalar(line, "amazonaws.com.cn")
+			return newScalar(line, "amazonaws.com.cn")
 		}
-		return scalar(line, "amazonaws.com")
+		return newScalar(line, "amazonaws.com")
 	}
 	return nil
 }
@@ -444,7 +444,7 @@ func (e *Evaluator) parameterValue(line int, name string, parameter *Value) (*Va
 	if !given {
 		switch preset := parameter.Get("Default"); {
 		case preset == nil || preset.Kind == None || isStored(parameter):
-			return unknown(line, FromParameter, name), nil
+			return newUnknown(line, FromParameter, name), nil
 		case preset.Kind != Scalar:
 			return nil, errorAt(preset.Line, "the Default of %.80q must be plain text; separate the elements of a list by commas", name)
 		default:
@@ -454,7 +454,7 @@ func (e *Evaluator) parameterValue(line int, name string, parameter *Value) (*Va
 	if isList(parameter) {
 		return listOfTexts(line, splitList(parameter, text)).secretIf(isNoEcho(parameter)), e.countWork(line, len(text))
 	}
-	return scalar(line, text).secretIf(isNoEcho(parameter)), nil
+	return newScalar(line, text).secretIf(isNoEcho(parameter)), nil
 }
 
 func (e *Evaluator) evalSub(line int, argument *Value) (*Value, error) {
@@ -474,11 +474,11 @@ func (e *Evaluator) evalSub(line int, argument *Value) (*Value, error) {
 	}
 	var parts []*Value
 	for i, part := range splitSub(text.Text) {
-		value := scalar(line, part).secretIf(text.Secret)
+		value := newScalar(line, part).secretIf(text.Secret)
 		if own := variables[part]; i%2 == 1 && own != nil {
 			value, err = e.eval(own)
 		} else if i%2 == 1 {
-			value, err = e.lookUp(line, part)
+			value, err = e.lookUpName(line, part)
 		}
 		if err != nil {
 			return nil, err
@@ -527,12 +527,12 @@ func (e *Evaluator) evalFindInMap(line int, argument *Value) (*Value, error) {
 		case next != nil:
 			place, path = next, path+"."+key.ShownText()
 		case place.Get("Fn::Transform") != nil:
-			return unknown(line, FromAWS, "Fn::Transform"), nil
+			return newUnknown(line, FromAWS, "Fn::Transform"), nil
 		case fallback != nil:
 			return e.eval(fallback)
 		case key.Text == e.in.Region:
 			// Tables of machine images by region are common, and nothing here needs them.
-			return unknown(line, FromAWS, path+"."+key.ShownText()), nil
+			return newUnknown(line, FromAWS, path+"."+key.ShownText()), nil
 		default:
 			return nil, errorAt(line, "Fn::FindInMap: %.200q has no key %.80q", path, key.ShownText())
 		}
@@ -628,8 +628,8 @@ func (e *Evaluator) evalLogic(function string, line int, argument *Value) (*Valu
 	if u := unknownOf(line, operands...); u != nil {
 		return u, nil
 	}
-	holds := function == "Fn::And" || function == "Fn::Not" && operands[0].Text == "false" || function == "Fn::Equals" && equal(operands[0], operands[1])
-	return scalar(line, strconv.FormatBool(holds)), nil
+	holds := function == "Fn::And" || function == "Fn::Not" && operands[0].Text == "false" || function == "Fn::Equals" && equalValues(operands[0], operands[1])
+	return newScalar(line, strconv.FormatBool(holds)), nil
 }
 
 // resolveDynamic replaces each {{resolve:NAME}} in an evaluated value.
@@ -641,13 +641,13 @@ func (e *Evaluator) resolveDynamic(v *Value) (*Value, error) {
 			before, rest, opened := strings.Cut(text, opening)
 			name, after, closed := strings.Cut(rest, "}}")
 			if !opened || !closed {
-				result, err := joinTexts(opening, v.Line, &Value{}, append(parts, scalar(v.Line, text).secretIf(v.Secret)))
+				result, err := joinTexts(opening, v.Line, &Value{}, append(parts, newScalar(v.Line, text).secretIf(v.Secret)))
 				if err != nil {
 					return nil, err
 				}
 				return result, e.countWork(v.Line, len(result.Text))
 			}
-			parts, text = append(parts, scalar(v.Line, before).secretIf(v.Secret), e.lookUpImport(scalar(v.Line, name).secretIf(v.Secret))), after
+			parts, text = append(parts, newScalar(v.Line, before).secretIf(v.Secret), e.lookUpImport(newScalar(v.Line, name).secretIf(v.Secret))), after
 		}
 	}
 	result := *v

@@ -67,7 +67,7 @@ func joinTexts(function string, line int, separator *Value, parts []*Value) (*Va
 			return nil, errorAt(line, "%s makes a text of more than %d MiB", function, MaxSize>>20)
 		}
 	}
-	return scalar(line, strings.Join(texts, separator.Text)).secretIf(separator.Secret || slices.ContainsFunc(parts, (*Value).hasSecret)), nil
+	return newScalar(line, strings.Join(texts, separator.Text)).secretIf(separator.Secret || slices.ContainsFunc(parts, (*Value).hasSecret)), nil
 }
 
 func evalJoin(line int, separator, list *Value) (*Value, error) {
@@ -96,7 +96,7 @@ func evalSplit(line int, separator, text *Value) (*Value, error) {
 func listOfTexts(line int, texts []string) *Value {
 	list := &Value{Kind: List, Line: line}
 	for _, text := range texts {
-		list.Items = append(list.Items, scalar(line, text))
+		list.Items = append(list.Items, newScalar(line, text))
 	}
 	return list
 }
@@ -122,14 +122,14 @@ func evalBase64(line int, text *Value) (*Value, error) {
 	if err := checkKind("Fn::Base64", Scalar, text); err != nil || text.Kind == Unknown {
 		return text, err
 	}
-	return scalar(line, base64.StdEncoding.EncodeToString([]byte(text.Text))).secretIf(text.Secret), nil
+	return newScalar(line, base64.StdEncoding.EncodeToString([]byte(text.Text))).secretIf(text.Secret), nil
 }
 
 func evalLength(line int, list *Value) (*Value, error) {
 	if err := checkKind("Fn::Length", List, list); err != nil || list.Kind == Unknown {
 		return list, err
 	}
-	return scalar(line, strconv.Itoa(len(list.Items))), nil
+	return newScalar(line, strconv.Itoa(len(list.Items))), nil
 }
 
 func evalToJSONString(line int, v *Value) (*Value, error) {
@@ -143,7 +143,7 @@ func evalToJSONString(line int, v *Value) (*Value, error) {
 	if writeJSON(&b, v); b.Len() > MaxSize {
 		return nil, errorAt(line, "Fn::ToJsonString makes a text of more than %d MiB", MaxSize>>20)
 	}
-	return scalar(line, b.String()).secretIf(v.hasSecret()), nil
+	return newScalar(line, b.String()).secretIf(v.hasSecret()), nil
 }
 
 // writeJSON keeps the order of members. It stops early beyond MaxSize.
@@ -172,7 +172,7 @@ func writeJSON(b *bytes.Buffer, v *Value) {
 			if i > 0 {
 				b.WriteByte(',')
 			}
-			writeJSON(b, scalar(m.Line, m.Key))
+			writeJSON(b, newScalar(m.Line, m.Key))
 			b.WriteByte(':')
 			writeJSON(b, m.Value)
 		}
@@ -201,8 +201,8 @@ func splitSub(text string) []string {
 	}
 }
 
-// equal compares two values that lack nothing. AWS::NoValue equals the empty text.
-func equal(a, b *Value) bool {
-	return a.Text == b.Text && slices.EqualFunc(a.Items, b.Items, equal) &&
-		slices.EqualFunc(a.Members, b.Members, func(a, b Member) bool { return a.Key == b.Key && equal(a.Value, b.Value) })
+// equalValues compares two values that lack nothing. AWS::NoValue equals the empty text.
+func equalValues(a, b *Value) bool {
+	return a.Text == b.Text && slices.EqualFunc(a.Items, b.Items, equalValues) &&
+		slices.EqualFunc(a.Members, b.Members, func(a, b Member) bool { return a.Key == b.Key && equalValues(a.Value, b.Value) })
 }

@@ -11,7 +11,7 @@ import (
 // CheckRules returns an error for the first assertion of the section Rules that is false. One that depends on an
 // unknown value is not checked, such as whether a subnet is in a VPC.
 func CheckRules(e *Evaluator) error {
-	for _, rule := range e.template.section("Rules") {
+	for _, rule := range e.template.sectionEntries("Rules") {
 		if err := checkRule(e, rule); err != nil {
 			return e.template.withFile(err)
 		}
@@ -71,5 +71,5 @@ func evalMembership(function string, line int, arguments *Value) (*Value, error)
 	if function != "Fn::Contains" {
 		holds = !slices.ContainsFunc(list.Items, func(v *Value) bool { return !allowed[v.Text] })
 	}
-	return scalar(line, strconv.FormatBool(holds)), nil
+	return newScalar(line, strconv.FormatBool(holds)), nil
 }

@@ -124,7 +124,7 @@ func parseYAML(data []byte) (*Value, error) {
 		return nil, errorAt(0, "the file is empty")
 	}
 	c := yamlConverter{anchors: map[*yaml.Node]*Value{}}
-	return c.convert(root, 0)
+	return c.convertNode(root, 0)
 }
 
 // yamlError takes the line out of the library's text, "yaml: line 3: …".
@@ -143,7 +143,7 @@ type yamlConverter struct {
 	merged  int
 }
 
-func (c *yamlConverter) convert(n *yaml.Node, depth int) (v *Value, err error) {
+func (c *yamlConverter) convertNode(n *yaml.Node, depth int) (v *Value, err error) {
 	if depth > maxNesting {
 		return nil, tooDeep(n.Line)
 	}
@@ -162,10 +162,10 @@ func (c *yamlConverter) convert(n *yaml.Node, depth int) (v *Value, err error) {
 	case n.Tag == "!!null":
 		v = &Value{Line: n.Line}
 	case n.Style == 0:
-		v = scalar(n.Line, yamlBoolean(n.Value))
+		v = newScalar(n.Line, yamlBoolean(n.Value))
 		v.bare = v.Text == "true" || v.Text == "false" || (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(v.Text))
 	default:
-		v = scalar(n.Line, n.Value)
+		v = newScalar(n.Line, n.Value)
 	}
 	if err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func (c *yamlConverter) convert(n *yaml.Node, depth int) (v *Value, err error) {
 func (c *yamlConverter) convertList(n *yaml.Node, depth int) (*Value, error) {
 	v := &Value{Kind: List, Line: n.Line}
 	for _, child := range n.Content {
-		item, err := c.convert(child, depth+1)
+		item, err := c.convertNode(child, depth+1)
 		if err != nil {
 			return nil, err
 		}
@@ -201,7 +201,7 @@ func (c *yamlConverter) convertMap(n *yaml.Node, depth int) (*Value, error) {
 		if key.Kind != yaml.ScalarNode {
 			return nil, errorAt(key.Line, "a key must be plain text; quote a value that begins with { or [")
 		}
-		value, err := c.convert(n.Content[i+1], depth+1)
+		value, err := c.convertNode(n.Content[i+1], depth+1)
 		if err != nil {
 			return nil, err
 		}

@@ -55,8 +55,8 @@ func Parse(file string, data []byte) (*Template, error) {
 			return nil, t.Errorf(v.Line, "%s must be a mapping, not %s", name, v.Kind)
 		}
 	}
-	t.parameters, t.conditions = byKey(t.section("Parameters")), byKey(t.section("Conditions"))
-	for _, m := range t.section("Resources") {
+	t.parameters, t.conditions = byKey(t.sectionEntries("Parameters")), byKey(t.sectionEntries("Conditions"))
+	for _, m := range t.sectionEntries("Resources") {
 		r := &Resource{ID: m.Key, Line: m.Line, Body: m.Value}
 		switch kind := m.Value.Get("Type"); {
 		case len(t.Resources) == maxResources:
@@ -95,7 +95,7 @@ func (t *Template) withFile(err error) error {
 	return err
 }
 
-func (t *Template) section(name string) []Member {
+func (t *Template) sectionEntries(name string) []Member {
 	if v := t.root.Get(name); v != nil {
 		return v.Members
 	}
@@ -123,7 +123,7 @@ type DeclaredParameter struct {
 // DeclaredParameters returns the parameters in the order of the file.
 func (t *Template) DeclaredParameters() []DeclaredParameter {
 	var list []DeclaredParameter
-	for _, m := range t.section("Parameters") {
+	for _, m := range t.sectionEntries("Parameters") {
 		p := DeclaredParameter{Name: m.Key, Line: m.Line, NoEcho: isNoEcho(m.Value)}
 		if preset := m.Value.Get("Default"); preset != nil && preset.Kind == Scalar && !isStored(m.Value) {
 			p.Default = &preset.Text

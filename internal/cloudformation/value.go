@@ -139,9 +139,9 @@ func errorAt(line int, format string, args ...any) error {
 	return &Error{Line: line, Message: fmt.Sprintf(format, args...)}
 }
 
-func scalar(line int, text string) *Value { return &Value{Kind: Scalar, Line: line, Text: text} }
+func newScalar(line int, text string) *Value { return &Value{Kind: Scalar, Line: line, Text: text} }
 
-func unknown(line int, source Source, name string) *Value {
+func newUnknown(line int, source Source, name string) *Value {
 	return &Value{Kind: Unknown, Line: line, Missing: []Missing{{source, name, line}}}
 }
 

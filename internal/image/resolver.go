@@ -108,12 +108,12 @@ func (r *Resolver) lookUp(ctx context.Context, key, image string, anyAddress boo
 	if errors.Is(err, ErrUnreachable) && last.image != nil {
 		img, err = last.image, nil // workers probably have it
 	}
-	r.keep(key, answer{image: img, err: err, at: time.Now()})
+	r.cacheAnswer(key, answer{image: img, err: err, at: time.Now()})
 	return img, err
 }
 
-// keep makes room by forgetting the oldest answer.
-func (r *Resolver) keep(key string, a answer) {
+// cacheAnswer makes room by forgetting the oldest answer.
+func (r *Resolver) cacheAnswer(key string, a answer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.answers == nil {

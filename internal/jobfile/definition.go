@@ -83,7 +83,7 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	if len(command) > 0 {
 		spec.Command, spec.Run = nil, ""
 		for _, word := range command {
-			spec.Command = append(spec.Command, j.typed(word))
+			spec.Command = append(spec.Command, j.escapeTyped(word))
 		}
 	}
 	values := definition.Merge(d.GetParameters(), given)
@@ -176,20 +176,20 @@ type definedJob struct {
 	o    Options
 }
 
-// literal returns what stands for text in the commands and variables of the job.
-func (j definedJob) literal(text string) string {
+// escapeLiteral returns what stands for text in the commands and variables of the job.
+func (j definedJob) escapeLiteral(text string) string {
 	if j.spec.GetAws() != nil {
 		return text
 	}
 	return sharding.EscapeTemplate(text)
 }
 
-// typed is literal for text from the command line, which may have placeholders if the job has many tasks.
-func (j definedJob) typed(text string) string {
+// escapeTyped is literal for text from the command line, which may have placeholders if the job has many tasks.
+func (j definedJob) escapeTyped(text string) string {
 	if j.spec.GetSpace() != nil || j.spec.GetMultiNode() != nil {
 		return text
 	}
-	return j.literal(text)
+	return j.escapeLiteral(text)
 }
 
 // resolveImage looks up a tag, as for a job file. The coordinator does that for a job of AWS Batch.
@@ -222,11 +222,11 @@ func (j definedJob) addVariables(ctx context.Context, passEnv []string) (err err
 	}
 	for _, v := range slices.Concat(slices.DeleteFunc(slices.Clone(passEnv), isSet), j.o.Env) {
 		name, value, given := strings.Cut(v, "=")
-		if value = j.typed(value); !given {
+		if value = j.escapeTyped(value); !given {
 			if value, err = j.lookupVariable(name); err != nil {
 				return err
 			}
-			value = j.literal(value)
+			value = j.escapeLiteral(value)
 		}
 		dropVariable(name)
 		spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: name, Value: value})

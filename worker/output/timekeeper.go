@@ -92,22 +92,22 @@ func (k *Timekeeper) Sizes(ref Ref, beforeMS []int64) (Sizes, error) {
 			return s, err
 		}
 		defer n.close() //nolint:revive // two files
-		last := n.last()
+		last := n.lastNote()
 		streams[i], s.All[i], s.Timed[i], s.LastMS = n, n.span.length(), last.Size, max(s.LastMS, last.AtMS)
 	}
 	// Readers may have seen all output up to LastMS: new output must sort after that.
 	earliest := s.LastMS + 1
 	for i, n := range streams {
 		if n.live && s.All[i] > s.Timed[i] {
-			at, err := n.add(earliest)
+			at, err := n.appendNote(earliest)
 			if err != nil {
 				return s, fmt.Errorf("output: note the time of %s: %w", ref, err)
 			}
 			s.Timed[i], s.LastMS = s.All[i], max(s.LastMS, at)
 		}
 		for j, ms := range beforeMS {
-			if at := n.search(func(note Note) bool { return note.AtMS >= ms }); at > n.first {
-				s.Before[j][i] = n.read(at - 1).Size
+			if at := n.searchNotes(func(note Note) bool { return note.AtMS >= ms }); at > n.first {
+				s.Before[j][i] = n.readNote(at - 1).Size
 			}
 		}
 	}
@@ -122,8 +122,8 @@ func (k *Timekeeper) Notes(ref Ref, stream Stream, from, to int64) ([]Note, erro
 	}
 	defer n.close()
 	var notes []Note
-	for i := n.search(func(note Note) bool { return note.Size > from }); i < n.end && from < to && n.err == nil; i++ {
-		note := n.read(i)
+	for i := n.searchNotes(func(note Note) bool { return note.Size > from }); i < n.end && from < to && n.err == nil; i++ {
+		note := n.readNote(i)
 		notes, from = append(notes, note), note.Size
 	}
 	return notes, n.err
@@ -150,8 +150,8 @@ func (k *Timekeeper) openNotes(ref Ref, stream Stream) (*streamNotes, error) {
 	}
 	n.count = int(info.Size() / noteBytes) // the next note overwrites a torn one
 	n.end = n.count
-	n.first = n.search(func(note Note) bool { return note.Size > 0 })
-	n.end = n.search(func(note Note) bool { return note.Size > sp.length() })
+	n.first = n.searchNotes(func(note Note) bool { return note.Size > 0 })
+	n.end = n.searchNotes(func(note Note) bool { return note.Size > sp.length() })
 	return n, nil
 }
 
@@ -168,7 +168,7 @@ type streamNotes struct {
 	err error
 }
 
-func (n *streamNotes) read(i int) Note {
+func (n *streamNotes) readNote(i int) Note {
 	var b [noteBytes]byte
 	if _, err := n.file.ReadAt(b[:], int64(i)*noteBytes); err != nil && n.err == nil {
 		n.err = err
@@ -176,20 +176,20 @@ func (n *streamNotes) read(i int) Note {
 	return Note{Size: int64(binary.LittleEndian.Uint64(b[:])) - n.span.off, AtMS: int64(binary.LittleEndian.Uint64(b[8:]))}
 }
 
-// search returns the position of the attempt's first note for which f is true, or end.
-func (n *streamNotes) search(f func(Note) bool) int {
-	return n.first + sort.Search(n.end-n.first, func(i int) bool { return f(n.read(n.first + i)) })
+// searchNotes returns the position of the attempt's first note for which f is true, or end.
+func (n *streamNotes) searchNotes(f func(Note) bool) int {
+	return n.first + sort.Search(n.end-n.first, func(i int) bool { return f(n.readNote(n.first + i)) })
 }
 
-func (n *streamNotes) last() Note {
+func (n *streamNotes) lastNote() Note {
 	if n.first == n.end {
 		return Note{}
 	}
-	return n.read(n.end - 1)
+	return n.readNote(n.end - 1)
 }
 
-// add notes the end of the span, with the time of the last write but not before earliest, and returns that time.
-func (n *streamNotes) add(earliest int64) (int64, error) {
+// appendNote notes the end of the span, with the time of the last write but not before earliest, and returns that time.
+func (n *streamNotes) appendNote(earliest int64) (int64, error) {
 	info, err := os.Stat(n.segmentPath)
 	if err != nil {
 		return 0, err
