@@ -42,7 +42,11 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
 			if set.IsRemote() {
-				reader.SetLocalPath(fetched.EarlierPaths(task.Job, objectsOf(spec, set)))
+				pathOf := fetched.EarlierPaths(task.Job)
+				reader.SetLocalPath(func(record uint64) string {
+					f, _ := set.File(record)
+					return pathOf(record, f.URL)
+				})
 			}
 			source = reader
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/dataset/remote"
 	"github.com/volley-batch/volley/internal/objstore"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/fetch"
 )
 
@@ -30,27 +29,19 @@ func openFetched(cfg *Config, adopted []*Adopted) (*fetch.Store, error) {
 	return fetch.Open(cfg.path(fetchDir), running, fetch.Limits{}, cfg.Logger)
 }
 
-// objectsOf returns the objects of a map over S3, without a way to download them.
-func objectsOf(spec *volleyv1.JobSpec, set *dataset.Set) fetch.Source {
+// objectSource returns the source of a job whose records are objects in S3.
+func objectSource(j *Job, set *dataset.Set) fetch.Source {
 	return fetch.Source{
 		Object: func(record uint64) remote.Object {
 			f, _ := set.File(record)
 			return remote.Object{URL: f.URL, ETag: f.ETag, Size: f.Size}
 		},
-		// Commands such as gunzip leave files beside their input, which a retry must not find.
-		SharesDirs: spec.GetSpace().GetMap().GetServe(),
+		Download: func(ctx context.Context, o remote.Object, w io.Writer) error {
+			err := remote.Download(j.withCredentials(ctx), o, w)
+			if j.s3 == nil && (errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrNoBucket)) {
+				return fmt.Errorf("%w. The worker has used its own AWS environment; with `credentials: submitter` under `map` it uses yours", err)
+			}
+			return err
+		},
 	}
-}
-
-// objectSource returns the source of a job whose records are objects in S3.
-func objectSource(j *Job, set *dataset.Set) fetch.Source {
-	source := objectsOf(j.Spec, set)
-	source.Download = func(ctx context.Context, o remote.Object, w io.Writer) error {
-		err := remote.Download(j.withCredentials(ctx), o, w)
-		if j.s3 == nil && (errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrNoBucket)) {
-			return fmt.Errorf("%w. The worker has used its own AWS environment; with `credentials: submitter` under `map` it uses yours", err)
-		}
-		return err
-	}
-	return source
 }

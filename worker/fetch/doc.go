@@ -10,11 +10,9 @@
 // The disk holds what tasks are waiting for or working on, and beyond that at most [Limits] for all jobs
 // together.
 //
-// A file has the folders and name of its key, in a directory of its own below that of the [Store], which goes
-// with whatever a task has put there. For a small object that directory costs as much as the file, so with
-// [Source.SharesDirs] up to 64 of them share one, as they would share a local folder. Tasks of all users can read
-// a file, but cannot list those directories or guess their names. After a crash the names are the same for the
-// next agent. [Open] removes what was left, except for jobs whose tasks still run.
+// A file has the folders and name of its key, in a directory of its own below that of the [Store]. Tasks of
+// all users can read it, but cannot list those directories or guess their names. After a crash the names are
+// the same for the next agent. [Open] removes what was left, except for jobs whose tasks still run.
 //
 // Everything is safe for concurrent use. Only Open, Claim.Await and the Close methods of Store and Job block;
 // the others may be called under the agent's lock.

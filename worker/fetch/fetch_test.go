@@ -89,7 +89,7 @@ func wantOnDisk(t *testing.T, j *Job, want ...uint64) {
 	}
 	var got []uint64
 	for _, e := range entries {
-		if _, spare := j.dirs.spare.paths[filepath.Join(j.dir, e.Name())]; spare {
+		if _, spare := j.spareDirs.paths[filepath.Join(j.dir, e.Name())]; spare {
 			continue
 		}
 		number, _, _ := strings.Cut(e.Name(), "-")
@@ -209,16 +209,16 @@ func TestDirectoryIsReused(t *testing.T) {
 			err := c.before(j.Path(0))
 			first.Close()
 			wantOnDisk(t, j, 1)
-			if err = errors.Join(err, c.after(j.Path(0))); err != nil || len(j.dirs.spare.paths) != c.spare {
-				t.Fatalf("%s: %d spare directories, %v", name, len(j.dirs.spare.paths), err)
+			if err = errors.Join(err, c.after(j.Path(0))); err != nil || len(j.spareDirs.paths) != c.spare {
+				t.Fatalf("%s: %d spare directories, %v", name, len(j.spareDirs.paths), err)
 			}
 			await(t, j.Claim(run(c.next, 1)), run(c.next, 1))
 			wantOnDisk(t, j, min(1, c.next), max(1, c.next))
 			dir := filepath.Dir(j.Path(c.next))
 			entries, _ := os.ReadDir(dir)
 			info, err := os.Lstat(dir)
-			if err != nil || info.Mode() != os.ModeDir|fileDirMode || len(entries) != 1 || len(j.dirs.spare.paths) > 0 {
-				t.Errorf("%s: %v has %v, %v; spare are %v", name, info, entries, err, j.dirs.spare.paths)
+			if err != nil || info.Mode() != os.ModeDir|fileDirMode || len(entries) != 1 || len(j.spareDirs.paths) > 0 {
+				t.Errorf("%s: %v has %v, %v; spare are %v", name, info, entries, err, j.spareDirs.paths)
 			}
 		})
 	}
@@ -313,7 +313,7 @@ func TestAfterACrash(t *testing.T) {
 		}
 		s, j = open(t, dir, nil, Limits{}, &bucket{})
 		wantOnDisk(t, j)
-		if earlier := s.EarlierPaths(7, b.source())(0); earlier != path || filepath.Base(path) != "a b.jpg" {
+		if earlier := s.EarlierPaths(7)(0, "s3://data/0/a b.jpg"); earlier != path || filepath.Base(path) != "a b.jpg" {
 			t.Errorf("the paths are %s and %s", path, earlier)
 		}
 	})
@@ -352,8 +352,8 @@ func TestPathsKeepFoldersAndOrder(t *testing.T) {
 				t.Errorf("%q is at %q, want %q: %v", key[0], got, key[1], err)
 			}
 			c.Close()
-			if synctest.Wait(); len(j.dirs.spare.paths) != 1 {
-				t.Errorf("after %q the spare directories are %v", key[0], j.dirs.spare.paths)
+			if synctest.Wait(); len(j.spareDirs.paths) != 1 {
+				t.Errorf("after %q the spare directories are %v", key[0], j.spareDirs.paths)
 			}
 		}
 		if !slices.IsSorted(paths) {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/worker/stage"
 )
 
 // file is the local copy of one object. Store.mu guards the fields that change.
@@ -21,6 +22,7 @@ type file struct {
 	object remote.Object
 	// These are set by the download.
 	at        location
+	path      string
 	stored    fs.FileInfo // as the download has left it
 	inherited bool        // from an earlier agent
 	// after is closed when an earlier copy at the same path is gone; nil: there is none.
@@ -55,14 +57,26 @@ func (f *file) download() error {
 	if f.after != nil {
 		<-f.after
 	}
-	f.at = f.job.layout.locate(f.record, f.object.URL)
-	out, inherited, err := f.job.dirs.createFile(f.at, f.object.Size)
+	f.at = f.job.key.locate(f.job.dir, f.job.number, f.record, f.object.URL)
+	f.path = f.at.path()
+	err := f.job.spareDirs.mkdir(f.at.dir, f.at.folders)
+	if errors.Is(err, fs.ErrExist) { // an earlier agent has left it, and an adopted task may be using the file
+		if info, err := os.Lstat(f.path); err == nil && info.Mode().IsRegular() && info.Size() == f.object.Size {
+			f.stored, f.inherited = info, true
+			return nil
+		}
+	}
+	var out *os.File
+	if err == nil {
+		out, err = create(f.path)
+	}
+	if err != nil { // or a task has changed a spare directory
+		if err = errors.Join(stage.RemoveAll(f.at.dir), f.job.spareDirs.mkdirNew(f.at.dir, f.at.folders)); err == nil {
+			out, err = create(f.path)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("store %s: %w", f.object.URL, err)
-	}
-	if inherited != nil {
-		f.stored, f.inherited = inherited, true
-		return nil
 	}
 	if err = f.job.source.Download(f.ctx, f.object, out); err != nil {
 		_ = out.Truncate(0) // it may be whole and wrong, which its size would not tell the next agent
@@ -72,17 +86,9 @@ func (f *file) download() error {
 	return errors.Join(err, out.Close())
 }
 
-// mayHaveChanged reports whether another process than this one has had the file, or one beside it.
-func (f *file) mayHaveChanged(process uint64) bool {
-	if f.usedBy == 0 {
-		return f.inherited || f.at.shared
-	}
-	return f.usedBy != process
-}
-
 // hasChanged reports whether a process has changed, replaced or removed the file since its download.
 func (f *file) hasChanged() bool {
-	now, err := os.Lstat(f.at.path())
+	now, err := os.Lstat(f.path)
 	return err != nil || !os.SameFile(now, f.stored) || now.Size() != f.stored.Size() || now.Mode() != f.stored.Mode() ||
 		!now.ModTime().Equal(f.stored.ModTime())
 }
@@ -103,4 +109,12 @@ func create(path string) (*os.File, error) {
 		return nil, errors.Join(err, out.Close())
 	}
 	return out, nil
+}
+
+// remove removes the file, with whatever a task has put beside it.
+func (f *file) remove() error {
+	if !f.job.spareDirs.isUntouched(f.at.dir, f.at.folders) || unix.Unlink(f.path) != nil {
+		return stage.RemoveAll(f.at.dir)
+	}
+	return f.job.spareDirs.keepOrRemove(f.at.dir, f.at.folders)
 }

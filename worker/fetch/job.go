@@ -15,10 +15,8 @@ import (
 
 // Source is where the objects of a job come from.
 type Source struct {
-	// Object returns the object of a record, and past the last one the zero value. It must not block.
+	// Object returns the object of a record. It must not block.
 	Object func(record uint64) remote.Object
-	// SharesDirs lets the files of small objects that follow each other in one folder lie in one directory.
-	SharesDirs bool
 	// Download is remote.Download with the job's credentials.
 	Download func(ctx context.Context, o remote.Object, w io.Writer) error
 }
@@ -28,11 +26,10 @@ type Job struct {
 	store  *Store
 	number uint64
 	dir    string
+	key    *nameKey
 	source Source
 
-	// These have their own locks.
-	layout *layout
-	dirs   fileDirs
+	spareDirs spareDirs // has its own lock
 
 	claims   []*Claim         // of running tasks, the one that was served longest ago first
 	expected Claim            // the records of tasks that have not started
@@ -46,7 +43,9 @@ type Job struct {
 }
 
 // Path is where the file of a record is after Claim.Await.
-func (j *Job) Path(record uint64) string { return j.layout.pathOf(record) }
+func (j *Job) Path(record uint64) string {
+	return j.key.locate(j.dir, j.number, record, j.source.Object(record).URL).path()
+}
 
 // Claim keeps the files of a task's records, and has them fetched ahead of use. The caller closes it.
 func (j *Job) Claim(records []sharding.Run) *Claim {

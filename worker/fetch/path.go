@@ -3,7 +3,11 @@
 package fetch
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"path"
+	"strconv"
 	"strings"
 )
 
@@ -14,7 +18,35 @@ const (
 	maxExtension = 32
 	// maxFolders is the bytes of a key's folders that a path keeps. macOS allows 1024 for the whole path.
 	maxFolders = 512
+	// recordPadding has a zero for each digit of the highest record, so that paths sort as their records do.
+	recordPadding = "000000000"
 )
+
+// nameKey is the secret from which the names of directories are derived.
+type nameKey [32]byte
+
+// location is where the object of a record lies.
+type location struct {
+	dir     string // the record's own
+	folders string // those of the key, each after a slash
+	name    string
+}
+
+func (l location) path() string { return l.dir + l.folders + "/" + l.name }
+
+// locate returns the location of an object, below the directory of its job.
+func (k *nameKey) locate(dir string, job, record uint64, url string) location {
+	var buf [len(k) + 16]byte
+	copy(buf[:], k[:])
+	binary.LittleEndian.PutUint64(buf[len(k):], job)
+	binary.LittleEndian.PutUint64(buf[len(k)+8:], record)
+	sum := sha256.Sum256(buf[:])
+	number := strconv.FormatUint(record, 10)
+	return location{
+		dir:     dir + "/" + recordPadding[min(len(number), len(recordPadding)):] + number + "-" + hex.EncodeToString(sum[:10]),
+		folders: folderNames(url), name: fileName(url),
+	}
+}
 
 // folderNames returns the folders of an object's key, each after a slash and changed as by fileName. Of too many
 // it keeps the last.

@@ -116,11 +116,9 @@ func (s *Store) NewJob(number uint64, source Source) (*Job, error) {
 	if s.maxAhead.Objects == 0 {
 		s.maxAhead.Objects = defaultAheadObjects
 	}
-	j := &Job{store: s, number: number, dir: dir, source: source, files: map[uint64]*file{}, leaving: map[uint64]*file{}}
+	j := &Job{store: s, number: number, dir: dir, key: s.key, source: source, files: map[uint64]*file{}, leaving: map[uint64]*file{}}
 	j.expected.job = j
-	j.layout = &layout{key: s.key, dir: dir, job: number, source: &j.source}
-	j.dirs.inUse = map[string]fileDir{}
-	j.dirs.spare.untouched = time.Now().Add(-time.Minute).Truncate(time.Minute)
+	j.spareDirs.untouched = time.Now().Add(-time.Minute).Truncate(time.Minute)
 	s.jobs = append(s.jobs, j)
 	return j, nil
 }
@@ -129,11 +127,12 @@ func (s *Store) dirOf(job uint64) string { return filepath.Join(s.dir, strconv.F
 
 // EarlierPaths returns where an earlier agent had the objects of a job: the rows that its tasks have left may
 // name them so.
-func (s *Store) EarlierPaths(job uint64, source Source) func(record uint64) string {
+func (s *Store) EarlierPaths(job uint64) func(record uint64, url string) string {
 	key := new(nameKey)
 	b, _ := os.ReadFile(filepath.Join(s.dir, keyName)) // without it there were no files
 	copy(key[:], b)
-	return (&layout{key: key, dir: s.dirOf(job), job: job, source: &source}).pathOf
+	dir := s.dirOf(job)
+	return func(record uint64, url string) string { return key.locate(dir, job, record, url).path() }
 }
 
 // loadKey reads the key of an earlier agent, or makes one.
@@ -262,12 +261,12 @@ func (s *Store) emptyTrash() {
 		}
 		s.mu.Unlock()
 		for _, f := range files {
-			if err := f.job.dirs.removeFile(f.at); err != nil {
+			if err := f.remove(); err != nil {
 				s.log.Warn("cannot remove a fetched file", "object", f.object.URL, "error", err)
 			}
 		}
 		for j, keep := range spare {
-			j.dirs.spare.trim(keep)
+			j.spareDirs.trim(keep)
 		}
 		s.mu.Lock()
 		for _, f := range files {
