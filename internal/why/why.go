@@ -124,7 +124,8 @@ func Full(exit *int32, detail, status string) string {
 	if detail != "" {
 		parts = append(parts, plainDetail(detail))
 	}
-	if exit != nil {
+	// A task that has failed for its records exits with 0, and the detail has their exit codes.
+	if exit != nil && (*exit != 0 || detail == "" || status != Exited) {
 		parts = append(parts, Exit(*exit))
 	}
 	said := len(parts) > 0 && (status == Exited || status == NotStarted)

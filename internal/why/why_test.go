@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package why
+
+import "testing"
+
+func TestFullHasOneExitCode(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		exit         int32
+		detail, want string
+	}{
+		{0, "record 3: exit code 1", "record 3: exit code 1"},
+		{0, "", "exit code 0"},
+		{3, "left a process running", "left a process running, exit code 3"},
+	} {
+		if got := Full(&c.exit, c.detail, Exited); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
