@@ -49,6 +49,7 @@ type Client struct {
 	session *session // nil: to be loaded
 
 	regions sync.Map // bucket to region, where the server has named one
+	outage  outage
 }
 
 // session is a client of the SDK with the credentials that were found at one time.
@@ -206,6 +207,10 @@ func (c *Client) explain(ctx context.Context, s *session, where, bucket string, 
 		server = u.Redacted()
 	}
 	if failed, ok := errors.AsType[*url.Error](err); ok {
+		if isUntrusted(err) {
+			host, _ := os.Hostname()
+			return fmt.Errorf("%s: %s: %w; if its CA is private, set AWS_CA_BUNDLE for volley on %s", where, server, failed.Err, cmp.Or(host, "this machine"))
+		}
 		if server == "AWS" && s3store.IsDirectoryBucket(bucket) {
 			// Its host name has the region, so there is no server that could name the right one.
 			server += " in " + s.api.Options().Region + " (for a directory bucket, AWS_REGION must be its region)"

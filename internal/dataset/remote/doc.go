@@ -15,6 +15,6 @@
 // on connections of their own, to save CPU time. Any answer but the expected one is asked for again through
 // the SDK.
 //
-// Calls block on the network, with the retries and timeouts of package s3store. Everything is safe for
-// concurrent use.
+// Calls block on the network, with the retries and timeouts of package s3store; downloads also wait for a
+// server that has worked and is away (see outage). Everything is safe for concurrent use.
 package remote

@@ -83,12 +83,14 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 	}
 	var out *s3.GetObjectOutput
 	err = c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-		out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
-			if in.Range != nil {
-				// Some servers send the checksum of the whole object with a part of it.
-				o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
-			}
-		})
+		for again := true; again; again = c.outage.waitAfter(ctx, err) {
+			out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
+				if in.Range != nil {
+					// Some servers send the checksum of the whole object with a part of it.
+					o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+				}
+			})
+		}
 		if err == nil && whole && api == s.api {
 			s.direct.learn(api, bucket, key, out)
 		}

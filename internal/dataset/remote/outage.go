@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+)
+
+const (
+	// maxOutage is how long downloads wait for a server that has worked. The SDK's retries end after about
+	// 10 s, which is less than many a restart takes.
+	maxOutage = 2 * time.Minute
+	// outagePause is the time between two calls, each with the SDK's retries.
+	outagePause = time.Second
+)
+
+// outage knows since when a server has been away. The time counts for all downloads together, so that
+// once it is over each fails at once.
+type outage struct {
+	mu        sync.Mutex
+	hasWorked bool      // else its address may be wrong, which should be said soon
+	since     time.Time // zero: the last call was answered
+}
+
+// waitAfter notes the result of a call of the SDK. If that should be made again, it pauses and returns true.
+func (o *outage) waitAfter(ctx context.Context, err error) bool {
+	if ctx.Err() != nil || !o.note(err) {
+		return false
+	}
+	select {
+	case <-time.After(outagePause):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (o *outage) note(err error) (goesOn bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !isServerAway(err) {
+		o.hasWorked, o.since = o.hasWorked || err == nil, time.Time{}
+		return false
+	}
+	if o.since.IsZero() {
+		o.since = time.Now()
+	}
+	return o.hasWorked && time.Since(o.since) < maxOutage
+}
+
+// isServerAway reports whether nothing has answered, or only a proxy in front of the server.
+func isServerAway(err error) bool {
+	if _, ok := errors.AsType[*url.Error](err); ok {
+		return !isUntrusted(err)
+	}
+	answer, ok := errors.AsType[*smithyhttp.ResponseError](err)
+	return ok && answer.HTTPStatusCode() >= http.StatusBadGateway && answer.HTTPStatusCode() <= http.StatusGatewayTimeout
+}
+
+func isUntrusted(err error) bool {
+	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	return ok
+}
