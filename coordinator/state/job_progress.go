@@ -56,7 +56,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 	sets := new([4]sharding.Set) // one allocation
 	return &jobProgress{
 		cancelled: &sets[0], depFailed: &sets[1], killing: &sets[2], stopping: &sets[3],
-		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
+		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: make([]reason, 1, 2)},
 		jobStats:    jobStats{countInterruptions: countInterruptions},
 	}
 }

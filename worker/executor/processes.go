@@ -369,16 +369,20 @@ const maxRecordedSpec = 16 << 10
 
 // saveSpec keeps the spec of a supervised job for the next agent. For a job with one task, a file would
 // cost a quarter of a run of /bin/true, so the supervisor gets the spec with the task.
-func (p *Processes) saveSpec(j *Job) (err error) {
+func (p *Processes) saveSpec(j *Job) error {
 	if j.encoded != nil {
 		return nil
 	}
-	if c := p.Supervisor.Client(); j.Size > 1 || c == nil || !c.KeepsWholeRecords() || proto.Size(j.Spec) > maxRecordedSpec {
-		j.hasSpecFile.Store(true)
-		return p.specs.save(j)
+	encoded, err := j.encode()
+	if err != nil {
+		return fmt.Errorf("save the spec of the job: %w", err)
 	}
-	j.encoded, err = j.encode()
-	return err
+	if c := p.Supervisor.Client(); j.Size > 1 || c == nil || !c.KeepsWholeRecords() || len(encoded) > maxRecordedSpec {
+		j.hasSpecFile.Store(true)
+		return p.specs.save(j.Number, encoded)
+	}
+	j.encoded = encoded
+	return nil
 }
 
 // LoadImage gets the container image of j in a new goroutine, and calls ready with it. If that fails, each

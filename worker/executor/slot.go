@@ -555,7 +555,8 @@ func (s *Slot) hiddenFiles(c *execution) (list []string) {
 // execute starts the process and waits for its end, with or without a supervisor.
 func (s *Slot) execute(c *execution, r *Result) {
 	t := c.task
-	c.needsPID = !t.Devices.IsEmpty() || !t.job.IsShort.Load() || s.saver != nil
+	// A supervisor that takes the spec with the task also tells the pid of a long task by itself.
+	c.needsPID = !t.Devices.IsEmpty() || !t.job.IsShort.Load() && t.job.encoded == nil || s.saver != nil
 	if s.sock != nil {
 		c.socket = s.sock.Path
 	}

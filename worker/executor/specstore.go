@@ -28,13 +28,10 @@ type specStore struct {
 func (s specStore) path(job uint64) string { return filepath.Join(s.dir, strconv.FormatUint(job, 10)) }
 
 // save is called before the first task of the job starts.
-func (s specStore) save(j *Job) error {
-	b, err := j.encode()
+func (s specStore) save(job uint64, encoded []byte) error {
+	err := os.MkdirAll(s.dir, 0o700)
 	if err == nil {
-		err = os.MkdirAll(s.dir, 0o700)
-	}
-	if err == nil {
-		err = atomicfile.WriteNoSync(s.path(j.Number), b, 0o600) // useful only while its tasks run
+		err = atomicfile.WriteNoSync(s.path(job), encoded, 0o600) // useful only while its tasks run
 	}
 	if err != nil {
 		return fmt.Errorf("save the spec of the job: %w", err)

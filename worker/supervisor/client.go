@@ -418,7 +418,8 @@ func (c *SlotClient) Start(s *Spawn) (err error) {
 }
 
 // Wait blocks until the task has ended. The Exit is valid until the next call; with ErrGone it is
-// not known. With Spawn.WantPID it calls onPID, which may be nil, once the task has a process.
+// not known. It calls onPID, which may be nil, once the task has a process: with Spawn.WantPID at once, else
+// within maxStartedDelay if the task still runs then. A supervisor without KeepsWholeRecords does only the first.
 func (c *SlotClient) Wait(onPID func(pid int)) (*Exit, error) {
 	f, err := c.conn.receive()
 	if err == nil && f.kind() == kindStarted {

@@ -30,7 +30,7 @@ type Spawn struct {
 	Spec runner.Spec
 	// Stdout and Stderr are the files that the output is appended to. They exist.
 	Stdout, Stderr string
-	// WantPID asks for the pid, see SlotClient.Wait. It costs a message.
+	// WantPID asks for the pid at once, see SlotClient.Wait. It costs a message.
 	WantPID bool
 	// PermitsRenewed is when the task's permits were last renewed, and PermitTTL how long after a
 	// renewal other tasks may get them. 0: it holds none.

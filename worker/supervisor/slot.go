@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -176,6 +177,9 @@ func (sl *slot) execute(run *runner.Slot, spawn *Spawn, c *slotConn) runner.Resu
 	sl.server.mu.Unlock()
 	if spawn.WantPID {
 		_ = c.sendStarted(spawn.Seq, t.PID()) // sendExit sees an error too
+	} else {
+		c.sendStartedLater(spawn.Seq, t.PID())
+		defer c.dropUnsentStart()
 	}
 	return t.Wait()
 }
@@ -327,7 +331,17 @@ type slotConn struct {
 	spawnMessage   supervisorv1.Spawn
 	startedMessage supervisorv1.Started
 	exitMessage    supervisorv1.Exit
+
+	// lateMu guards the fields below. While unsentPID is set, only lateTimer sends on the connection.
+	lateMu    sync.Mutex
+	unsentSeq uint64
+	unsentPID int         // of the running task; 0: there is none, or the agent knows it
+	lateTimer *time.Timer // nil: it does not run
 }
+
+// maxStartedDelay is how late an agent hears the pid of a task if it has not asked for it. It needs the pid to
+// measure long tasks, but the message would cost each short one two thread switches.
+const maxStartedDelay = 100 * time.Millisecond
 
 // newSlotConn takes the connection out of the runtime's poller.
 func newSlotConn(conn *net.UnixConn, h *hello) (*slotConn, error) {
@@ -354,6 +368,32 @@ func (c *slotConn) receiveSpawn(spawn *Spawn) error {
 func (c *slotConn) sendStarted(seq uint64, pid int) error {
 	c.startedMessage = supervisorv1.Started{Seq: seq, Pid: uint32(pid)}
 	return c.sendMessage(kindStarted, &c.startedMessage)
+}
+
+// sendStartedLater sends the pid within maxStartedDelay, unless dropUnsentStart is called before. Short tasks
+// share one timer.
+func (c *slotConn) sendStartedLater(seq uint64, pid int) {
+	c.lateMu.Lock()
+	defer c.lateMu.Unlock()
+	if c.unsentSeq, c.unsentPID = seq, pid; c.lateTimer == nil {
+		c.lateTimer = time.AfterFunc(maxStartedDelay, c.sendUnsentStart)
+	}
+}
+
+func (c *slotConn) sendUnsentStart() {
+	c.lateMu.Lock()
+	defer c.lateMu.Unlock()
+	if c.unsentPID != 0 {
+		_ = c.sendStarted(c.unsentSeq, c.unsentPID) // sendExit sees an error too
+	}
+	c.unsentPID, c.lateTimer = 0, nil
+}
+
+// dropUnsentStart is called when the task of sendStartedLater has ended.
+func (c *slotConn) dropUnsentStart() {
+	c.lateMu.Lock()
+	defer c.lateMu.Unlock()
+	c.unsentPID = 0
 }
 
 func (c *slotConn) sendExit(e *Exit) error { return c.sendMessage(kindExit, e.toProto(&c.exitMessage)) }

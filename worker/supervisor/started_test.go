@@ -13,7 +13,7 @@ import (
 )
 
 // TestProcessIsTold: an agent that asks hears which process its task is, at the
-// start, and the one that takes the task over as well.
+// start. One that does not hears it of a long task, and so does the one that takes the task over.
 func TestProcessIsTold(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, time.Minute)
@@ -27,12 +27,11 @@ func TestProcessIsTold(t *testing.T) {
 		if err != nil || e.ExitCode != 7 {
 			t.Fatalf("exit %+v, %v", e, err)
 		}
-		if tell != (said > 1) {
-			t.Errorf("tell %v: told of the process %d", tell, said)
+		if tell && said <= 1 {
+			t.Errorf("told of the process %d", said)
 		}
 	}
-	s := h.spawn("sleep 1000")
-	s.WantPID = true
+	s := h.spawn("sleep 1000") // without WantPID, and while the timer of the last task runs
 	h.start(l, s)
 	pid := make(chan int, 1)
 	ended := make(chan error, 1)

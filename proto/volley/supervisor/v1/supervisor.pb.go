@@ -237,7 +237,7 @@ func (x *Task) GetPermitsRenewed() int64 {
 }
 
 // Spawn asks for a process, on the connection of a slot. The answer is Exit, after Started if
-// want_pid is set.
+// want_pid is set. Without it Started comes up to 100 ms later, if the process still runs then.
 type Spawn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Numbers the processes of a slot, from 1. It only grows, also from agent to agent.
