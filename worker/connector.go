@@ -256,8 +256,8 @@ func (c *connector) hello() *volleyv1.Hello {
 // under mu.
 func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	c.core.Receive(m, c.cfg.boot())
+	c.sched.addJobs(m.GetJobs())
 	for _, j := range m.GetJobs() {
-		c.sched.addJob(j)
 		c.sched.jobs[j.GetJob()].SetSecrets(j)
 	}
 	for _, g := range m.GetGrants() {

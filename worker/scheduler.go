@@ -70,19 +70,26 @@ type scheduler struct {
 	replacingSupervisor bool
 }
 
-// addJob records a job and starts to prepare it. Its spec is sent again after a reconnect, and never changes.
-func (sc *scheduler) addJob(m *volleyv1.WorkerJob) {
-	if sc.jobs[m.GetJob()] == nil {
-		j := newJob(m)
-		sc.jobs[j.Number] = j
-		sc.prepareJob(j)
+// addJobs records jobs and starts to prepare them. A spec is sent again after a reconnect, and never changes.
+func (sc *scheduler) addJobs(list []*volleyv1.WorkerJob) {
+	var added []*job
+	for _, m := range list {
+		if sc.jobs[m.GetJob()] == nil {
+			j := newJob(m)
+			sc.jobs[j.Number], added = j, append(added, j)
+		}
 	}
+	sc.prepareJobs(added...)
 }
 
-// prepareJob does not block; jobReady follows.
-func (sc *scheduler) prepareJob(j *job) {
-	if j.ready = sc.procs == nil; !j.ready {
-		sc.procs.Prepare(j.Job, func(p *executor.Prepared) bool { return sc.jobReady(j, p) })
+// prepareJobs does not block; jobReady follows for each.
+func (sc *scheduler) prepareJobs(jobs ...*job) {
+	list := make([]*executor.Job, len(jobs))
+	for i, j := range jobs {
+		list[i], j.ready = j.Job, sc.procs == nil
+	}
+	if sc.procs != nil {
+		sc.procs.Prepare(list, func(i int, p *executor.Prepared) bool { return sc.jobReady(jobs[i], p) })
 	}
 }
 
@@ -155,7 +162,7 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 		return
 	}
 	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
-		sc.prepareJob(j) // its inputs may be available now
+		sc.prepareJobs(j) // its inputs may be available now
 	}
 	if !added.Empty() {
 		imageKeeper{sc}.hold(l.job)
@@ -537,9 +544,7 @@ func (sc *scheduler) adopt() error {
 		return err
 	}
 	sc.supervisorAcks = found.Acks
-	for _, m := range found.Jobs {
-		sc.addJob(m)
-	}
+	sc.addJobs(found.Jobs)
 	running, ended := 0, 0
 	for i, x := range found.Tasks {
 		var next *executor.Adopted

@@ -57,6 +57,19 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 	return j
 }
 
+// isPlainCommand reports whether the job is one process that needs no files from the coordinator.
+func (j *Job) isPlainCommand() bool {
+	return j.Size == 1 && !j.isArray && len(j.Spec.GetCommand()) > 0 && len(j.Spec.GetInputs()) == 0 && j.Spec.GetMultiNode() == nil
+}
+
+// isPreparedWith reports whether other may be prepared after j, in one goroutine. What one of them may have to
+// wait for, such as a program on a file server, the other needs too.
+func (j *Job) isPreparedWith(other *Job) bool {
+	a, b := j.Spec, other.Spec
+	return j.isPlainCommand() && other.isPlainCommand() && a.GetCommand()[0] == b.GetCommand()[0] &&
+		a.GetWorkdir() == b.GetWorkdir() && a.GetSubmitDir() == b.GetSubmitDir()
+}
+
 // encode returns the job as a WorkerJob without secrets.
 func (j *Job) encode() ([]byte, error) {
 	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size})

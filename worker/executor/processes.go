@@ -322,35 +322,50 @@ func (p *Processes) SandboxLabel() *volleyv1.Label {
 // with runner.Go.
 func (p *Processes) ConfinesThreads() bool { return p.sandbox != nil && p.sandbox.box != nil }
 
-// Prepare prepares j in a new goroutine, since a sweep may take seconds to enumerate and an input minutes
-// to arrive. It then calls ready, which returns false if the job was forgotten meanwhile. If the
-// preparation fails, each task fails with its error. Prepare may be called under the agent's lock.
-func (p *Processes) Prepare(j *Job, ready func(*Prepared) bool) {
-	p.wg.Go(func() {
-		var prep *Prepared
-		var err error
-		for {
+// Prepare prepares jobs in new goroutines, since a sweep may take seconds to enumerate and an input minutes
+// to arrive. For each it then calls ready with its position, which returns false if the job was forgotten meanwhile.
+// If the preparation fails, each task fails with its error. Prepare may be called under the agent's lock.
+func (p *Processes) Prepare(jobs []*Job, ready func(i int, prep *Prepared) bool) {
+	for next := 0; next < len(jobs); {
+		// For a plain command, a goroutine and a look at the disks cost as much as the preparation.
+		first, end := next, next+1
+		for end < len(jobs) && jobs[first].isPreparedWith(jobs[end]) {
+			end++
+		}
+		next = end
+		p.wg.Go(func() {
 			if !p.Disk.AwaitSpace(p.ctx) {
 				return // the worker is shutting down
 			}
-			// If the disk filled up meanwhile, wait for space instead of failing all tasks.
-			if prep, err = p.prepareOnce(j); err == nil || !errors.Is(err, syscall.ENOSPC) || !p.Disk.IsFull() {
-				break
+			for i := first; i < end; i++ {
+				p.prepare(jobs[i], func(prep *Prepared) bool { return ready(i, prep) })
 			}
+		})
+	}
+}
+
+// prepare is Prepare for one job, and blocks.
+func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
+	prep, err := p.prepareOnce(j)
+	// If the disk has filled up, wait for space instead of failing all tasks.
+	for errors.Is(err, syscall.ENOSPC) && p.Disk.IsFull() {
+		if !p.Disk.AwaitSpace(p.ctx) {
+			return
 		}
-		if err != nil {
-			p.log.Error("job cannot be prepared; its tasks fail", "job", j.ID, "error", err)
-			// Only a failed fetch may succeed next time.
-			prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
+		prep, err = p.prepareOnce(j)
+	}
+	if err != nil {
+		p.log.Error("job cannot be prepared; its tasks fail", "job", j.ID, "error", err)
+		// Only a failed fetch may succeed next time.
+		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
+	}
+	p.Cleaner.Keep(j.Number)
+	if !ready(prep) && prep.err == nil {
+		// Forget was called before the inputs were known.
+		if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects()); err != nil {
+			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 		}
-		p.Cleaner.Keep(j.Number)
-		if !ready(prep) && prep.err == nil {
-			// Forget was called before the inputs were known.
-			if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects()); err != nil {
-				p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
-			}
-		}
-	})
+	}
 }
 
 func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
