@@ -44,6 +44,10 @@
 // task at a time; a worker has one for each set of devices, each with its own backlog. A map over objects in S3
 // has a backlog of one task for each slot however long they take, as long as there are enough for all workers.
 //
+// The first lease of a job has no backlog, since no duration is known. While other jobs wait, firstLeases
+// guesses one from the last arrays of the same program if those were very short, and takes the backlog back if
+// the first result proves that wrong or is half a second late.
+//
 // Workers run many tasks of a map with a target duration in one process. Its leases hold four
 // times that duration for each slot, or the slots' share of all that is left if that is less.
 //

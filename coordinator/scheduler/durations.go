@@ -20,10 +20,16 @@ type recentDurations struct {
 	lastEnded uint64
 }
 
-// shortRun describes the jobs of a class since its last long one.
+// shortRun describes the jobs of a class or a program since its last long one.
 type shortRun struct {
 	jobs   uint64
 	meanUS uint64 // moving average
+}
+
+// with returns the run after one more job, whose tasks took us microseconds.
+func (r shortRun) with(us uint64) shortRun {
+	weight := min(r.jobs+1, minShortJobs)
+	return shortRun{r.jobs + 1, (r.meanUS*(weight-1) + us) / weight}
 }
 
 // learn looks at the jobs that have ended since the last call. A job is long if it took more than targetUS.
@@ -51,10 +57,7 @@ func (d *recentDurations) noteShort(key state.ClassKey, us uint64) {
 	if d.byClass == nil || run.jobs == 0 && len(d.byClass) >= maxMeasuredClasses {
 		d.byClass = map[state.ClassKey]shortRun{}
 	}
-	run.jobs++
-	weight := min(run.jobs, minShortJobs)
-	run.meanUS = (run.meanUS*(weight-1) + us) / weight
-	d.byClass[key] = run
+	d.byClass[key] = run.with(us)
 }
 
 // forget has the class prove again that its jobs are short.

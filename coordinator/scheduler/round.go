@@ -526,9 +526,12 @@ func (r *round) leaseSize(j *state.Job, attempt uint32, slots, leases uint64) ui
 		return slots
 	}
 	if j.MeanDuration() == 0 {
+		if guess := r.p.firstLeases.guessDuration(r.s, j); guess > 0 {
+			return r.sizeForTasks(j, guess, slots, leases)
+		}
 		return slots * firstTasksPerSlot(j, slots*leases*uint64(max(r.s.ReadyWorkers(), 1)))
 	}
-	size := r.sizeForTasks(j, slots, leases)
+	size := r.sizeForTasks(j, j.MeanDuration(), slots, leases)
 	if attempt == 1 { // later attempts are not fused
 		size = max(size, sizeForFusedTasks(j, slots, leases))
 	}
@@ -575,9 +578,9 @@ func topUpLevel(j *state.Job, slots, want uint64) uint64 {
 	return slots + (want-slots)/2
 }
 
-// sizeForTasks is leaseSize for tasks that have a process each, and a known duration.
-func (r *round) sizeForTasks(j *state.Job, slots, leases uint64) uint64 {
-	mean, workers := j.MeanDuration(), max(r.s.ReadyWorkers(), 1)
+// sizeForTasks is leaseSize for tasks that have a process each, and take mean microseconds.
+func (r *round) sizeForTasks(j *state.Job, mean, slots, leases uint64) uint64 {
+	workers := max(r.s.ReadyWorkers(), 1)
 	pace := ReportEvery(workers)
 	want := slots * max(uint64(r.backlogTime().Microseconds())/mean, 1)
 	// Near the end of a job a lease shrinks to one report interval of work, not to one

@@ -63,6 +63,7 @@ type Scheduler struct {
 	rebalancer   rebalancer
 	preemptor    preemptor
 	prefetcher   prefetcher
+	firstLeases  firstLeases
 }
 
 // New returns a scheduler that knows nothing yet.
@@ -117,6 +118,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		}
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
+	p.firstLeases.review(s, all, r.backlogTime(), emit)
 	p.reservers.begin(r)
 	p.pools.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()
