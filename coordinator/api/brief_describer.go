@@ -58,13 +58,12 @@ type describedJob struct {
 func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
 	ids, numbers := parseBriefIDs(req.GetJobIds())
 	out := &volleyv1.DescribeJobsResponse{Jobs: make([]*volleyv1.JobDetail, 0, len(ids)), Positions: make([]uint32, 0, len(ids))}
-	details, described, who := make([]volleyv1.JobDetail, len(ids)), make([]describedJob, len(numbers)), rightsOf(ctx)
+	memory, described, who := briefMemoryFor(ctx, len(ids)), make([]describedJob, len(numbers)), rightsOf(ctx)
 	var hidden []int // in out.Jobs
 	var waiting []explanationKey
 	if err := bd.engine.ViewJobs(ctx, numbers, func(jobs []*state.BriefJob) {
-		var arena state.TaskArena
 		for n, id := range ids {
-			j, job, d := jobs[id.job], &described[id.job], &details[n]
+			j, job, d := jobs[id.job], &described[id.job], &memory.details[n]
 			if j == nil || id.task && (id.index >= j.Size || id.rank && j.MultiNode() == nil) {
 				continue
 			}
@@ -78,7 +77,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 				job.seen, job.key = true, explanationKey{j.ID, d.Job.GetState(), d.Job.GetHidden()}
 			}
 			if id.task || !j.Array && j.MultiNode() == nil {
-				d.Child = j.Task(id.index, &arena, len(ids)-n)
+				d.Child = j.Task(id.index, &memory.tasks, len(ids)-n)
 			}
 			if req.GetWithExplanations() && !job.waits && isWaiting(d, job.key.state) {
 				job.waits, waiting = true, append(waiting, job.key)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -44,6 +45,43 @@ func TestDescribeBriefly(t *testing.T) {
 	}
 	if e := r.GetExplanations(); len(e) != 1 || !strings.Contains(e["1"].GetReason(), "no worker is connected") {
 		t.Errorf("explanations are %v", e)
+	}
+}
+
+// TestPollsAnswerAsViewsDo: neither copies of jobs nor reused memory change an answer.
+func TestPollsAnswerAsViewsDo(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	c.submit(array("waits", 3))
+	c.submit(single("one"))
+	if _, err := c.CancelJob(c.Ctx, &volleyv1.CancelJobRequest{JobId: "2"}); err != nil {
+		t.Fatal(err)
+	}
+	requests := [][]string{{"2", "1:1", "1"}, {"1:0", "1:2"}, {"1", "1:2", "1:1", "2"}}
+	var want []*volleyv1.DescribeJobsResponse
+	for n := range 4 * len(requests) {
+		ctx, giveBack := LendMemory(c.Ctx)
+		describe := func(ids []string) *volleyv1.DescribeJobsResponse {
+			r, err := c.api.jobs.DescribeJobs(ctx, &volleyv1.DescribeJobsRequest{JobIds: ids, Brief: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		got := describe(requests[n%len(requests)])
+		if n < len(requests) {
+			want = append(want, proto.CloneOf(got))
+		} else if describe([]string{"1:2"}); !proto.Equal(got, want[n%len(requests)]) {
+			t.Errorf("poll %d gives %v, want %v", n, got, want[n%len(requests)])
+		}
+		giveBack()
+	}
+	if _, err := c.CancelJob(c.Ctx, &volleyv1.CancelJobRequest{JobId: "1:2"}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := c.DescribeJobs(c.Ctx, &volleyv1.DescribeJobsRequest{JobIds: []string{"1:2"}, Brief: true})
+	if err != nil || !taskEnded(r.GetJobs()[0].GetChild().GetState()) {
+		t.Errorf("right after it was cancelled: %v, %v", r, err)
 	}
 }
 

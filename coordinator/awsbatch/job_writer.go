@@ -25,6 +25,8 @@ type jobWriter struct {
 	// task's id (":3", "#1" or empty), and the run that was described last.
 	id, task []byte
 	run      containerRun
+	times    timeFormatter
+	reasons  lastEscaped
 }
 
 func newJobWriter(call *Call) *jobWriter {
@@ -70,7 +72,7 @@ func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
 	container := t.containerOf(v.task.GetIndex())
 	b = append(b, `,"attempts":[`...)
 	for _, a := range v.endedAttempts() {
-		b = appendAttempt(appendComma(b), container, w.describeRun(v.job, container, a, true))
+		b = w.appendAttempt(appendComma(b), container, w.describeRun(v.job, container, a, true))
 	}
 	b = append(b, ']')
 	if v.isMultiNodeParent() { // clients tell it by the lack of a container
@@ -97,7 +99,7 @@ func (w *jobWriter) beginJob(v jobView) {
 func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
 	w.beginJob(v)
 	b = w.appendIdentity(w.appendStatus(b, v), v.job)
-	b = appendTime(b, `,"scheduledAt":`, scheduledAt(v))
+	b = w.times.appendTime(b, `,"scheduledAt":`, scheduledAt(v))
 	if !v.job.GetHidden() {
 		b = append(strconv.AppendFloat(append(b, `,"capacityUsage":[{"capacityUnit":"`+vcpuUnit+`","quantity":`...), configuredVCPUs(v), 'f', -1, 64), "}]"...)
 	}
@@ -136,10 +138,10 @@ func (w *jobWriter) appendStatus(b []byte, v jobView) []byte {
 	b = appendJoined(b, `,"jobId":`, "", w.id)
 	b = appendJoined(b, `,"status":`, statusNames[v.state()], "")
 	if reason := v.statusReason(); reason != "" {
-		b = appendString(b, `,"statusReason":`, reason)
+		b = appendJoined(b, `,"statusReason":`, "", w.reasons.escape(reason))
 	}
-	b = appendTime(b, `,"startedAt":`, v.startedAt())
-	b = appendTime(b, `,"stoppedAt":`, v.stoppedAt())
+	b = w.times.appendTime(b, `,"startedAt":`, v.startedAt())
+	b = w.times.appendTime(b, `,"stoppedAt":`, v.stoppedAt())
 	if v.isCancelled() {
 		b = append(b, `,"isCancelled":true`...)
 	}
@@ -248,10 +250,10 @@ func (w *jobWriter) describeRun(job *describedJob, c *containerTemplate, a *voll
 
 // appendAttempt appends an AttemptDetail. It has a container for jobs with ecsProperties too, since clients that do
 // not know those look there.
-func appendAttempt(b []byte, c *containerTemplate, run *containerRun) []byte {
-	b = appendString(b, `{"statusReason":`, run.attempt.GetStatusReason())
-	b = appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
-	b = appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
+func (w *jobWriter) appendAttempt(b []byte, c *containerTemplate, run *containerRun) []byte {
+	b = appendJoined(b, `{"statusReason":`, "", w.reasons.escape(run.attempt.GetStatusReason()))
+	b = w.times.appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
+	b = w.times.appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
 	b = append(append(append(append(b, `,"container":{`...), run.outcome...), run.place...), '}')
 	if c.ecsTask != nil {
 		b = append(append(appendString(b, `,"taskProperties":[{"containers":[{"name":`, c.name), ','), run.outcome...)

@@ -51,14 +51,6 @@ func appendInt[N int32 | int64 | uint64](b []byte, key string, value N) []byte {
 	return strconv.AppendInt(append(b, key...), int64(value), 10)
 }
 
-// appendTime appends Unix milliseconds, unless they are 0.
-func appendTime(b []byte, key string, at int64) []byte {
-	if at == 0 {
-		return b
-	}
-	return appendInt(b, key, at)
-}
-
 // appendValue appends a value by reflection, unless it is null or cannot be marshaled.
 func appendValue(b []byte, key string, value any) []byte {
 	text, err := json.Marshal(value)
@@ -77,3 +69,17 @@ func appendComma(b []byte) []byte {
 }
 
 func escaped(s string) string { return string(appendEscaped(nil, s)) }
+
+// lastEscaped escapes texts that mostly repeat. The zero value is ready.
+type lastEscaped struct {
+	text string
+	json []byte
+}
+
+// escape returns a text as appendEscaped writes it. That is valid until the next call.
+func (e *lastEscaped) escape(text string) []byte {
+	if text != e.text {
+		e.text, e.json = text, appendEscaped(e.json[:0], text)
+	}
+	return e.json
+}

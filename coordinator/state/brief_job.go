@@ -59,29 +59,6 @@ func (b *BriefJob) nodeName(worker uint32) string {
 	return ""
 }
 
-// TaskArena allocates the messages of many tasks together. The zero value is ready.
-type TaskArena struct {
-	children []volleyv1.Child
-	attempts []attemptMemory
-}
-
-// attemptMemory is an attempt with what it points to, and the list of a task that has no other.
-type attemptMemory struct {
-	attempt  volleyv1.Attempt
-	exitCode int32
-	list     [1]*volleyv1.Attempt
-}
-
-// nextOf takes an element from free, which it fills with n new ones when it is empty.
-func nextOf[T any](free *[]T, n int) *T {
-	if len(*free) == 0 {
-		*free = make([]T, max(n, 1))
-	}
-	next := &(*free)[0]
-	*free = (*free)[1:]
-	return next
-}
-
 // Task is State.Task without output, metric, checkpoint and the use of GPUs. expected is how many tasks the arena
 // may yet be asked for.
 func (b *BriefJob) Task(i uint64, arena *TaskArena, expected int) *volleyv1.Child {
