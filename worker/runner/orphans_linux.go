@@ -4,6 +4,7 @@ package runner
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"strconv"
 	"strings"
@@ -22,8 +23,9 @@ type orphans struct {
 	children *os.File
 
 	mu sync.Mutex
-	// tasks holds the PIDs of tasks that run or whose output is still being collected.
-	tasks map[int]struct{}
+	// tasks holds the PIDs of tasks that run or whose output is still being collected, and 0 for one that
+	// is being started: on a busy machine it may leave an orphan before its slot has the PID.
+	tasks map[*Task]int
 	// sweep is held while orphans are being killed.
 	sweep sync.Mutex
 }
@@ -47,7 +49,7 @@ func adoptOrphans() *orphans {
 		_ = f.Close() // only read
 		return nil
 	}
-	return &orphans{children: f, tasks: make(map[int]struct{})}
+	return &orphans{children: f, tasks: make(map[*Task]int)}
 }
 
 func (o *orphans) close() {
@@ -56,22 +58,23 @@ func (o *orphans) close() {
 	}
 }
 
+// begin is called before the fork of a task, and again when it has its PID.
 func (o *orphans) begin(t *Task) {
 	if o == nil {
 		return
 	}
 	o.mu.Lock()
-	o.tasks[t.pid] = struct{}{}
+	o.tasks[t] = t.pid
 	o.mu.Unlock()
 }
 
-// end kills the task's orphans and reports whether all are gone.
+// end kills the task's orphans and reports whether all are gone. It is also called if the task has not started.
 func (o *orphans) end(t *Task) bool {
 	if o == nil {
 		return true
 	}
 	o.mu.Lock()
-	delete(o.tasks, t.pid)
+	delete(o.tasks, t)
 	o.mu.Unlock()
 	if len(o.list()) == 0 {
 		return true
@@ -138,7 +141,7 @@ func (o *orphans) endOwnerless() bool {
 				continue
 			}
 			if owners == nil {
-				owners = o.runningTasks()
+				owners = o.runningTasks(deadline)
 			}
 			if p, ok := readProcessInfo(pid); !ok || p.ownedBy(owners) {
 				continue
@@ -160,16 +163,24 @@ func (o *orphans) endOwnerless() bool {
 	}
 }
 
-func (o *orphans) runningTasks() []processInfo {
+// runningTasks waits until the deadline for the PIDs of tasks that are being started. One that has none
+// by then may own any orphan.
+func (o *orphans) runningTasks(deadline time.Time) []processInfo {
 	o.mu.Lock()
-	pids := make([]int, 0, len(o.tasks))
-	for pid := range o.tasks {
-		pids = append(pids, pid)
-	}
+	tasks := maps.Clone(o.tasks)
 	o.mu.Unlock()
-	list := make([]processInfo, 0, len(pids))
-	for _, pid := range pids {
-		if p, ok := readProcessInfo(pid); ok {
+	list := make([]processInfo, 0, len(tasks))
+	for t, pid := range tasks {
+		running := true
+		for pause := 50 * time.Microsecond; running && pid == 0 && time.Now().Before(deadline); pause = min(2*pause, 10*time.Millisecond) {
+			time.Sleep(pause)
+			o.mu.Lock()
+			pid, running = o.tasks[t]
+			o.mu.Unlock()
+		}
+		if running && pid == 0 {
+			list = append(list, processInfo{})
+		} else if p, ok := readProcessInfo(pid); ok {
 			list = append(list, p)
 		}
 	}

@@ -8,9 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -45,6 +47,29 @@ func TestOrphans(t *testing.T) {
 	cmd.Env = append(os.Environ(), helperVar+"="+orphansMode)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// TestTaskThatIsBeingStartedOwnsItsOrphans: its slot may learn its PID only after it has left one.
+func TestTaskThatIsBeingStartedOwnsItsOrphans(t *testing.T) {
+	t.Parallel()
+	self, _ := readProcessInfo(os.Getpid())
+	for name, c := range map[string]struct {
+		after func(*orphans, *Task)
+		want  []processInfo
+	}{
+		"starts": {func(o *orphans, task *Task) { task.pid = os.Getpid(); o.begin(task) }, []processInfo{self}},
+		"fails":  {func(o *orphans, task *Task) { o.mu.Lock(); delete(o.tasks, task); o.mu.Unlock() }, nil},
+		"hangs":  {func(*orphans, *Task) {}, []processInfo{{}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o, task := &orphans{tasks: map[*Task]int{}}, &Task{}
+			o.begin(task)
+			time.AfterFunc(orphanTime/2, func() { c.after(o, task) })
+			if got := o.runningTasks(time.Now().Add(orphanTime)); !slices.Equal(got, c.want) || self.ownedBy(got) != (c.want != nil) {
+				t.Errorf("the task %s: got %v, want %v", name, got, c.want)
+			}
+		})
 	}
 }
 

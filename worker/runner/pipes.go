@@ -51,17 +51,19 @@ type stream struct {
 	borrowed    bool // the file is the caller's
 	// spareFD is the read end of an earlier task's pipe, which is empty and has no writer; -1: none.
 	spareFD int
+	reused  bool // readFD was that
 }
 
 // openPipe sets readFD and writeFD. It takes the spare pipe, which is cheaper than a new one.
 func (st *stream) openPipe() (err error) {
 	if st.spareFD >= 0 {
 		if st.writeFD, err = reopenForWriting(st.spareFD); err == nil {
-			st.readFD, st.spareFD = st.spareFD, -1
+			st.readFD, st.spareFD, st.reused = st.spareFD, -1, true
 			return nil
 		}
 	}
 	closeFD(&st.spareFD)
+	st.reused = false
 	st.readFD, st.writeFD, err = newPipe()
 	return err
 }
@@ -260,6 +262,9 @@ func (p *pipes) copyOnce(i int) (int, error) {
 			return 0, err
 		}
 		st.nonblocking = true
+		if st.reused {
+			ensurePipeSize(st.readFD)
+		}
 	}
 	for st.readFD >= 0 {
 		n, err := unix.Read(st.readFD, p.buf)

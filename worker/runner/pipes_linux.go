@@ -35,6 +35,13 @@ func reopenForWriting(readFD int) (int, error) {
 	return unix.Openat(dir, strconv.Itoa(readFD), unix.O_WRONLY|unix.O_CLOEXEC, 0)
 }
 
+// ensurePipeSize gives a pipe that an earlier task has shrunk the usual capacity again.
+func ensurePipeSize(fd int) {
+	if size, err := unix.FcntlInt(uintptr(fd), unix.F_GETPIPE_SZ, 0); err == nil && size < pipeChunk {
+		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, pipeChunk) // a failure costs only time
+	}
+}
+
 // requestPidFD makes the next fork store the child's pidfd in fd, or -1 on Linux before 5.2.
 func (s *Slot) requestPidFD(fd *int) { s.sys.PidFD = fd }
 

@@ -4,11 +4,14 @@ package runner
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // TestPipes: what a task writes is in the file, all of it and in order, and what
@@ -111,6 +114,24 @@ func TestWhoGetsThePipesOfTheLastTask(t *testing.T) {
 			t.Errorf("task %d has %q after %q: %+v", i, name, last, res)
 		}
 		last = name
+	}
+}
+
+func TestShrunkPipeGrowsAgain(t *testing.T) {
+	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	s := newRunner(t, Options{NoCgroups: true}).NewSlot()
+	defer s.Close()
+	for _, script := range []string{
+		fmt.Sprintf("fcntl STDOUT, %d, 4096 or die", unix.F_SETPIPE_SZ),
+		fmt.Sprintf("syswrite STDOUT, 'x' x 8192; fcntl(STDOUT, %d, 0) >= %d or die", unix.F_GETPIPE_SZ, pipeChunk),
+	} {
+		if res := s.Run(&Spec{Path: "/usr/bin/env", Args: []string{"env", "perl", "-e", script}, Env: os.Environ(), Stdout: int(out.Fd()), Job: 1}, nil); res.ExitCode != 0 {
+			t.Errorf("%s: %+v", script, res)
+		}
 	}
 }
 

@@ -28,6 +28,8 @@ func ownDescriptors() (int, error) { return -1, syscall.ENOTSUP }
 // reopenForWriting fails: this system cannot give a pipe a new end.
 func reopenForWriting(int) (int, error) { return -1, syscall.ENOTSUP }
 
+func ensurePipeSize(int) {}
+
 // requestPidFD does nothing: this system has no pidfd.
 func (s *Slot) requestPidFD(*int) {}
 

@@ -129,6 +129,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		limits.Group = s.r.groups != nil
 		t.env, t.dir = slices.Clone(s.attr.Env), s.attr.Dir
 	}
+	s.r.orphans.begin(t)
 	if limits == (Limits{}) {
 		t.startedAt = time.Now()
 		s.plain = !spec.Host && sharer == nil
@@ -141,6 +142,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.attr.Env = nil
 	if err != nil {
 		t.pipes.close()
+		s.r.orphans.end(t)
 		return nil, startError(spec, err)
 	}
 	t.pipes.closeWriteEnds()
