@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -60,7 +61,24 @@ type session struct {
 	credentials string
 	signed      bool
 
-	direct directGetters
+	direct   directGetters
+	readable sync.Map // bucket to the key of an object that the SDK has got from it
+}
+
+// isRefusedAlone reports whether err refuses one object, while the same credentials still reach another.
+func (s *session) isRefusedAlone(ctx context.Context, err error, bucket, key string, inRegion func(*s3.Options)) bool {
+	answer, answered := errors.AsType[*smithyhttp.ResponseError](err)
+	other, known := s.readable.Load(bucket)
+	if !answered || !known || other == key || errorCode(err) == "InvalidObjectState" ||
+		answer.HTTPStatusCode() != http.StatusForbidden && answer.HTTPStatusCode() != http.StatusBadRequest {
+		return false
+	}
+	// Not HeadObject, which needs no key to decrypt with.
+	out, err := s.api.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String(other.(string))}, inRegion)
+	if err == nil {
+		out.Body.Close()
+	}
+	return err == nil
 }
 
 // NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it

@@ -39,7 +39,11 @@ func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io
 		for readErr == nil && writeErr == nil {
 			var n int
 			n, readErr = body.Read(buf[:])
-			if offset += int64(n); n > 0 {
+			if offset += int64(n); offset > end {
+				body.Close()
+				return fmt.Errorf("read %s: %w", o.URL, ErrSize)
+			}
+			if n > 0 {
 				_, writeErr = w.Write(buf[:n])
 			}
 		}
@@ -56,7 +60,7 @@ func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io
 }
 
 // getRange requests a range of the listed version, and checks that the answer is that: not every server
-// honours conditions and ranges. The body has no more than the range.
+// honours conditions and ranges.
 func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.ReadCloser, error) {
 	bucket, key, err := splitURL(o.URL)
 	if err != nil {
@@ -82,6 +86,7 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		wantRange = fmt.Sprintf("bytes %d-%d/", offset, end-1)
 	}
 	var out *s3.GetObjectOutput
+	var refused bool
 	err = c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
 		for again := true; again; again = c.outage.waitAfter(ctx, err) {
 			out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
@@ -94,6 +99,10 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		if err == nil && whole && api == s.api {
 			s.direct.learn(api, bucket, key, out)
 		}
+		if err == nil {
+			s.readable.Store(bucket, key)
+		}
+		refused = s.isRefusedAlone(ctx, err, bucket, key, inRegion)
 		return err
 	})
 	switch {
@@ -101,19 +110,16 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		return nil, fmt.Errorf("read %s: %w", o.URL, ErrVanished)
 	case errors.Is(err, objstore.ErrCondition):
 		return nil, fmt.Errorf("read %s: %w", o.URL, ErrChanged)
+	case refused:
+		return nil, fmt.Errorf("%w: %w", err, ErrRefused)
 	case err != nil:
 		return nil, err
 	case unquoteETag(aws.ToString(out.ETag)) != o.ETag:
 		err = ErrChanged
 	case !strings.HasPrefix(aws.ToString(out.ContentRange), wantRange):
 		err = errors.New("the server does not send parts of objects")
-	case out.ContentLength == nil:
-		return struct {
-			io.Reader
-			io.Closer
-		}{io.LimitReader(out.Body, end-offset), out.Body}, nil
-	case *out.ContentLength != end-offset:
-		err = fmt.Errorf("the server sends %d bytes instead of %d", *out.ContentLength, end-offset)
+	case out.ContentLength != nil && *out.ContentLength != end-offset:
+		err = fmt.Errorf("the server sends %d bytes instead of %d: %w", *out.ContentLength, end-offset, ErrSize)
 	default:
 		return out.Body, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -158,6 +159,44 @@ func TestOnlyTheListedVersion(t *testing.T) {
 	if got.Len() > 0 {
 		t.Errorf("%q was written", got.String())
 	}
+}
+
+func TestAnswerWithoutLength(t *testing.T) {
+	startFake(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("ETag", `W/"tag"`)
+		_ = http.NewResponseController(w).Flush()
+		_, _ = io.WriteString(w, "0123456789")
+	})
+	downloadDigits(t, 1)
+	wantError(t, Download(t.Context(), Object{URL: digits.URL, ETag: "tag", Size: 4}, io.Discard), ErrSize.Error())
+}
+
+// TestRefusedObject: it is the object's fault only while another one can be read.
+func TestRefusedObject(t *testing.T) {
+	var revoked atomic.Bool
+	startFake(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case revoked.Load() || r.URL.Path == "/data/private":
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+		case r.URL.Path == "/data/encrypted":
+			http.Error(w, "<Error><Code>KMS.DisabledException</Code></Error>", http.StatusBadRequest)
+		default:
+			serveDigits(w, r)
+		}
+	})
+	wantRefused := func(when string, want bool) {
+		t.Helper()
+		for _, key := range []string{"private", "encrypted"} {
+			if err := Download(t.Context(), Object{URL: "s3://data/" + key, ETag: "tag", Size: 10}, io.Discard); err == nil || errors.Is(err, ErrRefused) != want {
+				t.Errorf("%s %s: %v", key, when, err)
+			}
+		}
+	}
+	wantRefused("at first", false)
+	downloadDigits(t, 1)
+	wantRefused("after another", true)
+	revoked.Store(true)
+	wantRefused("without any rights", false)
 }
 
 func TestDownloadResumes(t *testing.T) {

@@ -18,6 +18,8 @@ var (
 	ErrVanished = errors.New("the object was deleted after the job was submitted")
 	ErrChanged  = errors.New("the object has changed since the job was submitted")
 	ErrArchived = errors.New("the object is archived, and must be restored before it can be read")
+	ErrSize     = errors.New("the object has not the size that the server has listed; the server may be decompressing it")
+	ErrRefused  = errors.New("the server refuses this object and gives others: check its permissions and its encryption key")
 )
 
 // Object is one version of an object.
@@ -56,4 +58,5 @@ func splitURL(url string) (bucket, key string, err error) {
 	return bucket, key, nil
 }
 
-func unquoteETag(tag string) string { return strings.Trim(tag, `"`) }
+// unquoteETag also drops the mark of a weak one, which proxies add when they may compress.
+func unquoteETag(tag string) string { return strings.Trim(strings.TrimPrefix(tag, `W/"`), `"`) }
