@@ -12,6 +12,7 @@
 //
 // Clients poll DescribeJobs, so it is built for speed: jobReader makes one call for all ids, jobTemplate caches
 // as JSON what never changes of a job, jobView says what AWS would say of it, and jobWriter appends the bytes.
+// Nothing of what that call returns may be kept beyond the request: the coordinator reuses its memory.
 //
 // What a client has sent and Volley has no use for, such as subnets, is kept as JSON with the native
 // object, because clients compare what they read with what they wrote. Where a native setting exists, it

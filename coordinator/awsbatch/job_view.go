@@ -38,6 +38,8 @@ type describedJob struct {
 	template    *jobTemplate
 	// readAt is when the coordinator has described it, in Unix milliseconds; 0: not known.
 	readAt int64
+	// waitReason is the explanation as a status reason; empty until one is needed.
+	waitReason string
 	// uuid is its id in AWS Batch; empty until a jobWriter needs it.
 	uuid string
 	// sharedMembers is the JSON that all its details have; nil until the first is written.
@@ -188,10 +190,13 @@ func (v jobView) statusReason() string {
 	case e == nil:
 		return ""
 	}
-	if blocked := awsid.BlockReason(e.GetBlockCause()); blocked != "" {
-		return blocked + " - " + e.GetReason()
+	if v.job.waitReason == "" {
+		v.job.waitReason = e.GetReason()
+		if blocked := awsid.BlockReason(e.GetBlockCause()); blocked != "" {
+			v.job.waitReason = blocked + " - " + e.GetReason()
+		}
 	}
-	return e.GetReason()
+	return v.job.waitReason
 }
 
 // isHeldOnWorker reports whether the job's assigned tasks wait for their image or for disk space.
