@@ -39,11 +39,11 @@ type Resolver struct {
 	public http.RoundTripper
 
 	mu      sync.Mutex
-	answers map[string]answer
+	answers map[string]registryAnswer
 }
 
-// answer is what a registry said last about a name.
-type answer struct {
+// registryAnswer is what a registry said last about a name.
+type registryAnswer struct {
 	image *volleyv1.Image // nil with an error
 	err   error
 	at    time.Time
@@ -75,7 +75,7 @@ func (r *Resolver) Resolve(ctx context.Context, image string, anyAddress bool) (
 	}
 }
 
-func (r *Resolver) lastAnswer(key string) (_ answer, fresh bool) {
+func (r *Resolver) lastAnswer(key string) (_ registryAnswer, fresh bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a, ok := r.answers[key]
@@ -108,16 +108,16 @@ func (r *Resolver) lookUp(ctx context.Context, key, image string, anyAddress boo
 	if errors.Is(err, ErrUnreachable) && last.image != nil {
 		img, err = last.image, nil // workers probably have it
 	}
-	r.cacheAnswer(key, answer{image: img, err: err, at: time.Now()})
+	r.cacheAnswer(key, registryAnswer{image: img, err: err, at: time.Now()})
 	return img, err
 }
 
 // cacheAnswer makes room by forgetting the oldest answer.
-func (r *Resolver) cacheAnswer(key string, a answer) {
+func (r *Resolver) cacheAnswer(key string, a registryAnswer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.answers == nil {
-		r.answers = map[string]answer{}
+		r.answers = map[string]registryAnswer{}
 	}
 	if r.answers[key] = a; len(r.answers) <= maxAnswers {
 		return

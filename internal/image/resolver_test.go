@@ -62,7 +62,7 @@ func TestResolverKeepsAnswers(t *testing.T) {
 	}
 
 	for i := range 2 * maxAnswers {
-		r.cacheAnswer(strconv.Itoa(i), answer{at: time.Now()})
+		r.cacheAnswer(strconv.Itoa(i), registryAnswer{at: time.Now()})
 	}
 	if len(r.answers) != maxAnswers {
 		t.Errorf("%d answers are kept", len(r.answers))

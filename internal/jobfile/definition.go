@@ -184,7 +184,7 @@ func (j definedJob) escapeLiteral(text string) string {
 	return sharding.EscapeTemplate(text)
 }
 
-// escapeTyped is literal for text from the command line, which may have placeholders if the job has many tasks.
+// escapeTyped is escapeLiteral for text from the command line, which may have placeholders if the job has many tasks.
 func (j definedJob) escapeTyped(text string) string {
 	if j.spec.GetSpace() != nil || j.spec.GetMultiNode() != nil {
 		return text
