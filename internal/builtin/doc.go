@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package builtin names what every cluster has from the start, without settings.
+//
+// Neither can be deleted. Both names are stored in journals and written in job files, so they never change.
+// The package imports nothing: coordinator, worker, commands and the AWS Batch endpoint all use it.
 package builtin
 
 const (
