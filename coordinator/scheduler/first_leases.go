@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// maxGuessedDuration is the longest task whose duration is guessed. Of longer ones a round trip is a small part.
-	maxGuessedDuration = 10 * time.Millisecond
 	// guessLastsPlans is after how many full plans a job without a result counts as long.
 	guessLastsPlans = 2
 	// maxWatchedJobs and maxPrograms bound the time and the memory of firstLeases.
@@ -20,9 +18,9 @@ const (
 	maxPrograms    = 256
 )
 
-// firstLeases spares arrays of very short tasks the lease that only measures them, which for a small array
-// doubles the round trips. Once minShortJobs arrays of a program were short in a row, the first lease of the next
-// has a backlog by their mean duration. If its tasks turn out longer, the backlog is taken back.
+// firstLeases spares arrays of very short tasks the leases that only measure them: an array with no more tasks
+// than there are slots would take a round trip for each. Once minShortJobs arrays of a program were short in a row,
+// the first leases of the next have a backlog by their mean duration. If its tasks turn out longer, that is taken back.
 type firstLeases struct {
 	byProgram map[program]shortRun
 	// watched have had their first lease, and have no result yet.
@@ -40,8 +38,8 @@ type program struct {
 type watchedJob struct {
 	id        uint64
 	program   program
-	guessed   bool
-	fullPlans int // since its first lease
+	guessUS   uint64 // 0: there was no guess
+	fullPlans int    // since its first lease
 }
 
 // guessDuration is called before a grant for a job whose duration is not known. It returns how long its tasks
@@ -49,24 +47,33 @@ type watchedJob struct {
 func (f *firstLeases) guessDuration(s *state.State, j *state.Job) uint64 {
 	// A job that waits alone is better measured on all workers at once.
 	othersWait := s.WaitingOwners() > 1 || len(j.WaitingIn().Jobs()) > 1
-	if !othersWait || j.Leased() > 0 || !mayGuessDuration(j) || len(f.watched) == maxWatchedJobs {
+	if !othersWait || !mayGuessDuration(s, j) {
 		return 0
 	}
-	p := program{shape: j.Shape, run: j.Spec.GetRun()}
-	copy(p.command[:], j.Spec.GetCommand())
-	run := f.byProgram[p]
-	guessed := run.jobs >= minShortJobs
-	f.watched = append(f.watched, watchedJob{id: j.ID, program: p, guessed: guessed})
-	if !guessed {
+	for _, w := range slices.Backward(f.watched) { // the newest is the likeliest
+		if w.id == j.ID {
+			return w.guessUS
+		}
+	}
+	if j.Leased() > 0 || len(f.watched) == maxWatchedJobs {
 		return 0
 	}
-	return max(run.meanUS, 1)
+	w := watchedJob{id: j.ID, program: program{shape: j.Shape, run: j.Spec.GetRun()}}
+	copy(w.program.command[:], j.Spec.GetCommand())
+	if run := f.byProgram[w.program]; run.jobs >= minShortJobs {
+		w.guessUS = max(run.meanUS, 1)
+	}
+	f.watched = append(f.watched, w)
+	return w.guessUS
 }
 
+// maxGuessedDuration is the longest task whose duration is guessed. Longer ones are mostly reported one by one anyway.
+func maxGuessedDuration(s *state.State) time.Duration { return ReportEvery(s.ReadyWorkers()) / 2 }
+
 // mayGuessDuration reports whether the job is an array that needs only room, and has no estimate that says it is long.
-func mayGuessDuration(j *state.Job) bool {
+func mayGuessDuration(s *state.State, j *state.Job) bool {
 	return j.Size > 1 && j.Shape.GPU == 0 && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil &&
-		j.Spec.GetEstimateMs() <= maxGuessedDuration.Milliseconds()
+		j.Spec.GetEstimateMs() <= maxGuessedDuration(s).Milliseconds()
 }
 
 // review learns from the watched jobs that have a result or are overdue, and takes back backlogs that are twice as
@@ -87,12 +94,12 @@ func (f *firstLeases) review(s *state.State, full bool, backlog time.Duration, e
 			return true
 		case us == 0 && w.fullPlans < guessLastsPlans:
 			return false
-		case us == 0 || us > uint64(maxGuessedDuration.Microseconds()):
+		case us == 0 || us > uint64(maxGuessedDuration(s).Microseconds()):
 			delete(f.byProgram, w.program)
 		default:
 			f.noteShort(w.program, us)
 		}
-		if w.guessed {
+		if w.guessUS > 0 {
 			takeBackLongBacklogs(s, j, 2*backlog, emit)
 		}
 		return true

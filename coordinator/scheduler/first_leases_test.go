@@ -67,7 +67,7 @@ func TestFirstLeaseOfKnownProgram(t *testing.T) {
 		"short":           {minShortJobs, 2, time.Millisecond, nil, smallArrayTasks},
 		"other arguments": {minShortJobs, 2, time.Millisecond, func(s *volleyv1.JobSpec) { s.Command[2] = "x" }, smallArrayTasks},
 		"too few before":  {minShortJobs - 1, 2, time.Millisecond, nil, 1},
-		"not short":       {minShortJobs, 2, 2 * maxGuessedDuration, nil, 1},
+		"not short":       {minShortJobs, 2, minReportInterval, nil, 1},
 		"alone":           {minShortJobs, 1, time.Millisecond, nil, 1},
 		"other script":    {minShortJobs, 2, time.Millisecond, func(s *volleyv1.JobSpec) { s.Command[1] = "train.py" }, 1},
 		"long estimate":   {minShortJobs, 2, time.Millisecond, func(s *volleyv1.JobSpec) { s.EstimateMs = 1000 }, 1},
@@ -81,6 +81,17 @@ func TestFirstLeaseOfKnownProgram(t *testing.T) {
 				t.Errorf("the first lease has %d tasks, want %d", got, tt.want)
 			}
 		})
+	}
+}
+
+// TestEachWorkerGetsABacklog: the guess holds for all first leases of the job.
+func TestEachWorkerGetsABacklog(t *testing.T) {
+	t.Parallel()
+	c := newSmallArrays(t, minShortJobs, 10*time.Millisecond)
+	c.connect("b", 1, 1)
+	a := c.startNext(fitSpec(), 2)
+	if b := c.leases("b", false)[0]; a.Job != b.Job || a.Remaining() != 5 || b.Remaining() != 5 {
+		t.Errorf("leases have %d tasks of job %d and %d of job %d, want a report interval of one job in each", a.Remaining(), a.Job, b.Remaining(), b.Job)
 	}
 }
 
