@@ -77,7 +77,7 @@ func TestAbandonedScopeOfThisMachine(t *testing.T) {
 		if err := locks[n].makeScope(kernelFiles{}, filepath.Join(parent, scopeName(fmt.Sprint(n)))); err != nil {
 			t.Fatal(err)
 		}
-		defer locks[n].unlock()
+		t.Cleanup(locks[n].unlock)
 		if n == 1 {
 			abandon(t, &locks[n])
 		}
