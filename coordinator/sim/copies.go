@@ -18,14 +18,19 @@ import (
 // the state says until its job is reported as changed, and goes on saying that afterwards.
 type copyChecker struct {
 	copier state.JobCopier
-	turn   uint64
-	job    *state.BriefJob // nil: none
+	// turn counts the copies, and chances the entries after which one could have been made.
+	turn, chances uint64
+	job           *state.BriefJob // nil: none
 	// said is what the state said of the tasks when job was copied.
 	said []*volleyv1.Child
 }
 
-// checkedTasks is how many tasks of a job are compared.
-const checkedTasks = 4
+const (
+	// checkedTasks is how many tasks of a job are compared.
+	checkedTasks = 4
+	// chancesPerCopy keeps the check at a few percent of a simulation.
+	chancesPerCopy = 8
+)
 
 // afterApply is called after every entry.
 func (c *copyChecker) afterApply(s *state.State, e *journalv1.Entry) error {
@@ -41,7 +46,7 @@ func (c *copyChecker) afterApply(s *state.State, e *journalv1.Entry) error {
 		}
 	}
 	c.job, c.said = nil, nil
-	if len(changed) == 0 {
+	if c.chances++; len(changed) == 0 || c.chances%chancesPerCopy != 0 {
 		return nil
 	}
 	c.turn++
