@@ -4,6 +4,7 @@ package engine
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -151,5 +152,40 @@ func TestViewJobsWhileTheDiskHangs(t *testing.T) {
 		if _, err := poll(); !errors.Is(err, ErrStopped) {
 			t.Errorf("when the engine has stopped: %v", err)
 		}
+	})
+}
+
+// TestPollsBesideChanges: polls read copies while the engine writes to the job, and see what was acknowledged.
+func TestPollsBesideChanges(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e, _, stop := start(t, false)
+		poll := func() (s volleyv1.JobState) {
+			if err := e.ViewJobs(t.Context(), []uint64{1}, func(jobs []*state.BriefJob) {
+				jobs[0].Task(0, &state.TaskArena{}, 1)
+				s = jobs[0].Proto().GetState()
+			}); err != nil {
+				t.Error(err)
+			}
+			return s
+		}
+		change := func(entry *journalv1.Entry, want volleyv1.JobState) {
+			if _, err := e.Do(t.Context(), entry); err != nil || poll() != want {
+				t.Errorf("after %v: %v, %v", entry, poll(), err)
+			}
+		}
+		change(submit("a"), volleyv1.JobState_JOB_STATE_RUNNABLE)
+		var pollers sync.WaitGroup
+		for range 50 {
+			pollers.Go(func() {
+				for range 20 {
+					poll()
+				}
+			})
+			change(cancel(1), volleyv1.JobState_JOB_STATE_FAILED)
+			change(&journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: 1}}}, volleyv1.JobState_JOB_STATE_RUNNABLE)
+		}
+		pollers.Wait()
+		_ = stop()
 	})
 }
