@@ -15,7 +15,7 @@ const (
 	// maxDrainCandidates bounds the workers among which one is chosen for a large task.
 	maxDrainCandidates = 32
 	// maxBackfillOwners is how many owners at the head of the line may fill the gaps on an emptying worker.
-	maxBackfillOwners = 16
+	maxBackfillOwners = 32
 	// maxGuessedMS is the longest task that may fill a gap although none of its job has ended.
 	maxGuessedMS = 120_000
 	// forecastEveryMS is the least time between two forecasts for an emptying worker.
@@ -66,6 +66,28 @@ func (e *drain) kind() drainKind {
 
 // holdsAny reports whether the contender holds anything of the kind that it waits for.
 func holdsAny(c *state.Contender) bool { return c.Account().Held(c.Line().Kind) > 0 }
+
+// isLarge reports whether a task of the shape takes much of the worker, see maxLargeTasks.
+func isLarge(shape state.Shape, w *state.Worker) bool {
+	return fits(w.EmptyRoom(), shape) <= maxLargeTasks
+}
+
+// firstClass returns the class that the contender wants to start next.
+func firstClass(c *state.Contender) *state.Class { return slices.MinFunc(c.Classes(), compareClasses) }
+
+// firstOwners yields the first contenders of a line, at most so many. A grant must end the loop.
+func firstOwners(line *state.Line, most int) iter.Seq[*state.Contender] {
+	return func(yield func(*state.Contender) bool) {
+		left := most
+		for _, g := range line.Groups() {
+			for _, owner := range g.Contenders() {
+				if left--; left < 0 || !yield(owner) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // drainer empties a worker for a task that was first in line and found no room, until that starts. A keptWorker is
 // not enough among several owners: it is open to whoever is ahead at the moment, and owners who are level pass each
@@ -135,10 +157,22 @@ func (d *drainer) isOverdue(e *drain) bool {
 }
 
 // providesFor reports whether the class needs no kept worker. A handover is waited for only during a half-life,
-// and while the owner has something running.
+// and while the owner stays busy.
 func (d *drainer) providesFor(c *state.Class) bool {
 	e := d.drainFor(c)
-	return e != nil && (!e.isHandover || holdsAny(c.Contender()) && !d.isOverdue(e))
+	return e != nil && (!e.isHandover || d.ownerStaysBusy(e) && !d.isOverdue(e))
+}
+
+// ownerStaysBusy reports whether the owner of e has work running that will last. The last few tasks of its other
+// jobs do not count: if the worker began to empty only after them, the owner would have nothing for the whole drain.
+// With GPUs they do, since a few tasks are all that most owners have.
+func (d *drainer) ownerStaysBusy(e *drain) bool {
+	owner := e.class.Contender()
+	held := owner.Account().Held(owner.Line().Kind)
+	if owner.Line().Kind == state.GPUUse || len(owner.Classes()) > 1 {
+		return held > 0
+	}
+	return held >= state.TaskAmount(e.key.Shape, d.r.s.Worker(e.num))
 }
 
 // isEmptyingAgainst reports whether the worker empties for a class that the job must not delay.
@@ -160,7 +194,7 @@ func (d *drainer) newDrain(c *state.Class, w *state.Worker) (e drain, needed boo
 	if !slices.ContainsFunc(c.Contender().Line().Demands(), func(o *state.Demand) bool { return state.TaskAmount(o.Key.Shape, w) < amount }) {
 		return e, false
 	}
-	e = drain{key: c.Key, class: c, num: w.Num, large: fits(w.EmptyRoom(), c.Key.Shape) <= maxLargeTasks, since: d.r.s.Now()}
+	e = drain{key: c.Key, class: c, num: w.Num, large: isLarge(c.Key.Shape, w), since: d.r.s.Now()}
 	if old := d.drainFor(c); old != nil { // a handover that did not come
 		e.since = old.since
 	}
@@ -195,7 +229,7 @@ func (d *drainer) mayStart(e *drain) bool {
 func (d *drainer) startHandover(e drain) bool {
 	r, owner := d.r, e.class.Contender()
 	kind, amount := owner.Line().Kind, state.TaskAmount(e.key.Shape, r.s.Worker(e.num))
-	if e.kind() != furtherDrain || d.drainFor(e.class) != nil || owner.Account().Held(kind)+amount <= owner.PartOf(r.p.capacity.usable(r.s, kind)) {
+	if !e.large || !d.ownerStaysBusy(&e) || d.drainFor(e.class) != nil || owner.Account().Held(kind)+amount <= owner.PartOf(r.p.capacity.usable(r.s, kind)) {
 		return false
 	}
 	for range r.s.Quotas().Bounds(r.s.Job(e.class.Jobs()[0])) {
@@ -251,6 +285,7 @@ func (d *drainer) startDrain(e drain) bool {
 		return false
 	}
 	e.num = best.Num
+	r.reserved.quick.noteDrain(&e, r.s.Now())
 	d.drains = append(slices.DeleteFunc(d.drains, func(o drain) bool {
 		return o.num == e.num && !o.isHandover || o.key == e.key
 	}), e)
@@ -263,7 +298,8 @@ func (d *drainer) startDrain(e drain) bool {
 
 // mayUse reports whether the worker may begin to empty for e. kept is the one that is kept for its class.
 func (d *drainer) mayUse(e *drain, w, kept *state.Worker) bool {
-	if w != kept && (d.r.reserved.kept.isClosed(w.Num) || d.isSpokenFor(w)) {
+	closed := d.r.reserved.kept.isClosed(w.Num) && (!e.large || !d.r.reserved.quick.has(w.Num))
+	if w != kept && (closed || d.isSpokenFor(w)) {
 		return false
 	}
 	if other := d.drainOn(w); other != nil {
@@ -355,19 +391,56 @@ func (d *drainer) grantDrained(tier int32) {
 // will, the drain moves to one that has come closer.
 func (d *drainer) grantOrMove(e *drain) {
 	r, c := d.r, e.class
-	if !e.isHandover && d.grantOne(c, r.s.Worker(e.num)) {
-		return
+	if own := r.s.Worker(e.num); !e.isHandover {
+		if d.yields(e, own) {
+			d.offerToIdleOwner(c.Contender().Line(), own)
+		}
+		if d.grantOne(c, own) {
+			return
+		}
 	}
 	for _, num := range r.dirty {
 		w := r.s.Worker(num)
-		if d.drainOn(w) != nil || r.reserved.kept.isClosed(num) || d.isSpokenFor(w) {
+		if r.reserved.kept.isClosed(num) || d.isSpokenFor(w) {
 			continue
+		}
+		if other := d.drainOn(w); other != nil {
+			if e.large && !holdsAny(c.Contender()) && other.class.Contender().Line() == c.Contender().Line() && d.yields(other, w) && d.grantOne(c, w) {
+				return
+			}
+			continue
+		}
+		if !e.large && holdsAny(c.Contender()) && r.reserved.quick.has(num) {
+			continue
+		}
+		// Were e to take this room, its own worker would have been emptying in vain, and the idle owner would
+		// begin with the next. Mostly that owner's last task has just ended here.
+		if !d.isOverdue(e) && fits(w.Room(), c.Key.Shape) > 0 {
+			d.offerToIdleOwner(c.Contender().Line(), w)
 		}
 		if d.grantOne(c, w) {
 			return
 		}
 		if !e.isHandover && e.until == 0 && isCloser(w, r.s.Worker(e.num), e.key.Shape) && d.waitsFor(c, w) {
 			e.num = num
+		}
+	}
+}
+
+// yields reports whether the task of e has room on its worker now, but lets a large task of an owner who has nothing
+// running go first. It does so during a half-life, if its own owner has something running.
+func (d *drainer) yields(e *drain, w *state.Worker) bool {
+	return holdsAny(e.class.Contender()) && !d.isOverdue(e) && fits(w.Room(), e.key.Shape) > 0
+}
+
+// offerToIdleOwner starts one large task on the worker, of the first owner in line who has nothing running and no drain.
+func (d *drainer) offerToIdleOwner(line *state.Line, w *state.Worker) {
+	for owner := range firstOwners(line, maxBackfillOwners) {
+		if holdsAny(owner) {
+			return
+		}
+		if c := firstClass(owner); c.Key.MultiNode == "" && isLarge(c.Key.Shape, w) && d.drainFor(c) == nil && d.grantOne(c, w) {
+			return
 		}
 	}
 }
@@ -456,21 +529,18 @@ func (d *drainer) renewForecast(e *drain) {
 
 // backfillOne starts one task that takes at most so many milliseconds, of the first owner in line who has any.
 func (d *drainer) backfillOne(line *state.Line, w *state.Worker, withinMS int64) bool {
-	s, owners := d.r.s, 0
-	for _, g := range line.Groups() {
-		for _, owner := range g.Contenders() {
-			if owners++; owners > maxBackfillOwners {
-				return false
+	s := d.r.s
+	for owner := range firstOwners(line, maxBackfillOwners) {
+		for _, c := range owner.Classes() {
+			// A guess from other jobs is good enough only for one short task of an owner who has nothing running.
+			j := s.Job(c.Jobs()[0])
+			if c.Key.MultiNode != "" || fits(w.Room(), c.Key.Shape) == 0 || j.MeanDuration() == 0 && holdsAny(owner) {
+				continue
 			}
-			for _, c := range owner.Classes() {
-				// A guess from other jobs is good enough only for one short task of an owner who has nothing running.
-				j := s.Job(c.Jobs()[0])
-				if c.Key.MultiNode != "" || fits(w.Room(), c.Key.Shape) == 0 || j.MeanDuration() == 0 && holdsAny(owner) {
-					continue
-				}
-				if ms := likelyDuration(s, j); ms > 0 && ms <= withinMS && (j.MeanDuration() > 0 || ms <= maxGuessedMS) && d.grantOne(c, w) {
-					return true
-				}
+			// By the mean, every other task would overrun, and leave a new gap for more that do.
+			ms := likelyDuration(s, j)
+			if ms > 0 && late(ms) <= withinMS && (j.MeanDuration() > 0 || ms <= maxGuessedMS) && d.grantOne(c, w) {
+				return true
 			}
 		}
 	}

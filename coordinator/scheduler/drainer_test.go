@@ -150,3 +150,42 @@ func TestDrainsKeepToShares(t *testing.T) {
 		t.Errorf("of 32 CPUs ann has %d and bob %d", hers, his)
 	}
 }
+
+// TestIdleOwnerKeepsItsNode: when ann's only task ends, her next one gets the node, although bob's is waiting with
+// a drain. That holds only during a half-life.
+func TestIdleOwnerKeepsItsNode(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		bobRuns bool
+		after   time.Duration
+		ann     uint64
+	}{
+		"bob has nothing running":   {false, time.Hour, 1},
+		"bob has something running": {true, time.Hour, 1},
+		"after a half-life":         {false, 3 * time.Hour, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, Options{})
+			c.node("a", 4)
+			ann := c.jobOf("ann", 1, estimated(cpus2(4), 3600_000))
+			c.plan(false)
+			if tt.bobRuns {
+				c.node("small", 1)
+				c.jobOf("bob", 1, nil)
+				c.plan(false)
+			}
+			c.node("c", 4)
+			c.jobOf("cy", 1000, estimated(cpus2(1), map[bool]int64{false: 60_000, true: 36_000_000}[tt.bobRuns]))
+			c.plan(false)
+			bob := c.jobOf("bob", 1, cpus2(4))
+			c.plan(false)
+			next := c.jobOf("ann", 1, cpus2(4))
+			c.passTime(tt.after)
+			c.finishOn("a", ann, tt.after)
+			if hers, his := c.st.Job(next).Slots(), c.st.Job(bob).Slots(); hers != tt.ann || his != 1-tt.ann {
+				t.Errorf("ann has %d slots and bob %d, want %d and %d", hers, his, tt.ann, 1-tt.ann)
+			}
+		})
+	}
+}

@@ -37,8 +37,12 @@ func (t *fairTurns) plan(r *round) {
 			cursors = append(cursors, lineCursor{s: r.s, line: lines[0]})
 		}
 		r.reserved.drainer.grantDrained(tier)
-		for !r.mustStop() && t.pickNext(cursors) {
-			if !r.reserved.drainer.closeBefore(tier, t.current) { // else it may have no room any more
+		for quickFilled := len(r.reserved.quick.nums) == 0; !r.mustStop() && t.pickNext(cursors); {
+			switch line := t.current.Line(); {
+			case !quickFilled && line.Kind == state.CPUUse && holdsAny(t.current): // newcomers have had their turns
+				quickFilled, t.current = true, nil
+				r.reserved.quick.fill(r, line)
+			case !r.reserved.drainer.closeBefore(tier, t.current): // else it may have no room any more
 				t.giveTurn()
 			}
 		}
@@ -51,6 +55,7 @@ func (t *fairTurns) plan(r *round) {
 func (t *fairTurns) begin(r *round) {
 	t.r = r
 	t.room.begin(r)
+	r.reserved.quick.choose(r)
 	t.passedOver = t.passedOver[:0]
 	// The order may have changed, so that others may use these workers now.
 	for _, k := range r.reserved.kept {

@@ -23,7 +23,7 @@ type keptWorker struct {
 	closed bool
 }
 
-// keptWorkers has each worker, and each class, at most once.
+// keptWorkers has each worker at most once. A class has several only if they are quickWorkers.
 type keptWorkers []keptWorker
 
 // has reports whether the worker is kept for any class.
@@ -87,4 +87,9 @@ func (k keptWorkers) candidateFor(key state.ClassKey) (num uint32) {
 // keep keeps the worker for the class, and closes it.
 func (k *keptWorkers) keep(num uint32, key state.ClassKey) {
 	*k = append(slices.DeleteFunc(*k, func(o keptWorker) bool { return o.num == num || o.key == key }), keptWorker{num, key, true})
+}
+
+// keepAnother is keep for a class that goes on keeping the workers that it has.
+func (k *keptWorkers) keepAnother(num uint32, key state.ClassKey) {
+	*k = append(slices.DeleteFunc(*k, func(o keptWorker) bool { return o.num == num }), keptWorker{num, key, true})
 }

@@ -29,9 +29,12 @@ func likelyDuration(s *state.State, j *state.Job) int64 {
 func lateDuration(s *state.State, j *state.Job) int64 {
 	switch {
 	case j.MeanDuration() > 0:
-		return likelyDuration(s, j) * 3 / 2
+		return late(likelyDuration(s, j))
 	case j.Spec.GetEstimateMs() > 0:
 		return j.Spec.GetEstimateMs()
 	}
 	return likelyDuration(s, j)
 }
+
+// late returns by when most tasks have ended that take so long on average.
+func late(mean int64) int64 { return mean * 3 / 2 }

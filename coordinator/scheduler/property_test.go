@@ -23,10 +23,17 @@ func TestPlanProperties(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t, Options{MaxLease: uint64(rapid.SampledFrom([]int{1, 3, 1 << 16}).Draw(t, "max lease"))})
-		nodes := rapid.IntRange(1, 4).Draw(t, "nodes")
-		names := []string{"a", "b", "c", "d"}[:nodes]
+		nodes := rapid.IntRange(1, quickWorkerOneIn).Draw(t, "nodes")
+		names := []string{"a", "b", "c", "d", "e"}[:nodes]
+		hello := func(n string) {
+			if nodes == quickWorkerOneIn { // equal ones, of which one may become a quick worker
+				c.hello(n, 6)
+			} else {
+				c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
+			}
+		}
 		for _, n := range names {
-			c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
+			hello(n)
 		}
 		jobs := uint64(0)
 		owners := rapid.SampledFrom([][]string{{""}, {"ann", "bob@g", "cy@g", "dan"}}).Draw(t, "owners")
@@ -73,7 +80,7 @@ func TestPlanProperties(t *testing.T) {
 			default:
 				n := rapid.SampledFrom(names).Draw(t, "node")
 				c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: n, Epoch: 1}}})
-				c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
+				hello(n)
 			}
 			t.Log(c.plan(rapid.IntRange(0, 4).Draw(t, "full") == 0), c.p.reservations.kept)
 			for len(c.p.unfinished) > 0 {

@@ -23,6 +23,7 @@ type reservations struct {
 
 	kept    keptWorkers
 	drainer drainer
+	quick   quickWorkers
 	quotas  quotaKeeper
 
 	// multiNode is the reservation of a multi-node job; nil: there is none.

@@ -40,7 +40,12 @@
 //
 // # The median wait
 //
-// The model's fair order had a median wait of 70 s, which this one does not reach in either reading. The median
-// user waits mostly with small jobs that need a GPU. Those are at the head of the line, but when all 32 GPUs are
-// busy, one comes free only about every five minutes. Rules that shorten this wait leave more GPUs idle.
+// The model's fair order had a median wait of 70 s, which this one reaches only with zeros or with reclaim.
+// About half of the users have only waits of seconds for CPUs and a few for a GPU. The median lies at the edge of
+// that half, and moves by 20 s with any change. Two kinds of wait make it: a whole node takes about 15 minutes to
+// empty, and when all 32 GPUs are busy, one comes free only about every six minutes. The small jobs that wait for it
+// are at the head of the line already. To shorten either by much, room would have to stay idle or tasks be preempted.
+//
+// Other ways to count a wait (CPUs and GPUs together, or weighted by length) do not give the model's first-come
+// figures for 2 and 10 users either, which are far above those here.
 package sharesim

@@ -65,8 +65,8 @@ func TestTable(t *testing.T) {
 				t.Parallel()
 				r := o.measure(t, users, tableDays, tableSeeds)
 				fmt.Printf("%3d users, %-10s  %v\n", users, o.name, r)
-				if users == 100 && *firstSeed == 1 && o.name == fair.name {
-					checkHundredUsers(t, r)
+				if users == 100 && *firstSeed == 1 && o.name != firstCome.name {
+					checkHundredUsers(t, r, map[string]float64{fair.name: 155, reclaim.name: 70}[o.name])
 				}
 				if users == 2 && o.name == fair.name {
 					checkTwoUsers(t, r)
@@ -76,17 +76,17 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// checkHundredUsers holds the fair order to the figures of the model that it was designed with. It does not reach
-// the model's median of 70 s, see the package comment; those two bounds only keep it from getting worse.
-func checkHundredUsers(t *testing.T, r Result) {
+// checkHundredUsers holds the fair order to the figures of the model that it was designed with. Without reclaim it
+// reaches the model's median of 70 s only with zeros, see the package comment; medianSeconds keeps it from getting worse.
+func checkHundredUsers(t *testing.T, r Result, medianSeconds float64) {
 	t.Helper()
 	for _, f := range []struct {
 		name         string
 		got, bound   float64
 		moreIsBetter bool
 	}{
-		{"median wait in seconds", r.WaitMedian.Seconds(), 200, false},
-		{"median wait in seconds, with zeros", r.WithZerosMedian.Seconds(), 100, false},
+		{"median wait in seconds", r.WaitMedian.Seconds(), medianSeconds, false},
+		{"median wait in seconds, with zeros", r.WithZerosMedian.Seconds(), 70, false},
 		{"95th percentile of the wait in minutes", r.WaitP95.Minutes(), 27, false},
 		{"95th percentile of the wait in minutes, with zeros", r.WithZerosP95.Minutes(), 27, false},
 		{"Jain's index", r.Jain, 0.967, true},
