@@ -36,14 +36,14 @@ const (
 	maxTrashBytes = 4 << 20
 
 	defaultAheadBytes   = 4 << 30
-	defaultAheadObjects = 4096
+	defaultAheadObjects = 8192
 )
 
 // Limits bound the files that no task needs yet.
 type Limits struct {
 	// Bytes is by default a tenth of the free disk space, and at most 4 GiB.
 	Bytes int64
-	// Objects is 4096 by default.
+	// Objects is 8192 by default.
 	Objects int
 }
 
