@@ -26,6 +26,7 @@ var (
 	s3Objects = flag.Int("s3-objects", 1000, "`number` of images in BenchmarkMapOverS3")
 	s3Images  = flag.String("s3-images", "", "`glob` of the images of which BenchmarkMapOverS3 makes copies (default: those that examples/images generates)")
 	s3Load    = flag.Duration("s3-load", 2*time.Second, "how long the model of BenchmarkMapOverS3 takes to load")
+	s3Turn    = flag.Duration("s3-turn", 0, "let the two runs of BenchmarkMapOverS3 take turns of this length, on a machine whose speed drifts (Linux)")
 )
 
 // BenchmarkMapOverS3 labels the same images from the local disk and from an S3 server on loopback, with the warm
@@ -54,28 +55,33 @@ func BenchmarkMapOverS3(b *testing.B) {
 		}
 		putImages(b, server, data, samples, n)
 		server.Kill() // its CPU time is known when it ends
-		label := func(over string) (took, cpu time.Duration) {
+		label := func(over string) *exec.Cmd {
 			dir := b.TempDir()
 			job := writeJob(b, dir, fmt.Sprintf("name: label\ncommand: [%q, -model, %q, -serve, -load, %v]\nmap: {over: %q, serve: true}\n", classify, model, load, over))
-			env := append(append(os.Environ(), server.Env()...), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
-			run, results := exec.Command(bin, "run", "-o", "json", job), exec.Command(bin, "results", "label", "-o", "csv")
+			run := exec.Command(bin, "run", "-o", "json", job)
+			run.Dir, run.Env = dir, append(append(os.Environ(), server.Env()...), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
+			return run
+		}
+		checkRows := func(run *exec.Cmd) (cpu time.Duration) {
 			var table bytes.Buffer
-			run.Env, results.Env, results.Stdout = env, env, &table
-			took = timedCommand(b, dir, run)
-			timedCommand(b, dir, results)
+			results := exec.Command(bin, "results", "label", "-o", "csv")
+			results.Env, results.Stdout = run.Env, &table
+			timedCommand(b, run.Dir, results)
 			if rows := bytes.Count(table.Bytes(), []byte("\n")) - 1; rows != n {
-				b.Fatalf("%s: %d rows for %d images", over, rows, n)
+				b.Fatalf("%d rows for %d images", rows, n)
 			}
-			return took, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+			return run.ProcessState.UserTime() + run.ProcessState.SystemTime()
 		}
 		var disk, remote, diskCPU, remoteCPU, serverCPU []time.Duration
 		for b.Loop() {
-			took, cpu := label(data + "/**")
-			disk, diskCPU = append(disk, took), append(diskCPU, cpu)
 			server.Restart()
-			took, cpu = label("s3://images/**")
+			fromDisk, fromS3 := label(data+"/**"), label("s3://images/**")
+			// The model loads by the clock, so it must have loaded within the first turn.
+			took := timeInTurns(b, load+1500*time.Millisecond, *s3Turn, fromDisk, fromS3)
 			server.Kill()
-			remote, remoteCPU, serverCPU = append(remote, took), append(remoteCPU, cpu), append(serverCPU, server.CPUTime())
+			disk, diskCPU = append(disk, took[0]), append(diskCPU, checkRows(fromDisk))
+			remote, remoteCPU, serverCPU = append(remote, took[1]), append(remoteCPU, checkRows(fromS3)), append(serverCPU, server.CPUTime())
+			b.Logf("from disk %v, from S3 %v", took[0], took[1])
 		}
 		b.ReportMetric(float64(n)/median(disk).Seconds(), "disk-images/s")
 		b.ReportMetric(float64(n)/median(remote).Seconds(), "s3-images/s")
