@@ -201,7 +201,8 @@ aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go and protobuf
 	CGO_ENABLED=0 GOGC=300 $(GOLANGCI_LINT) run ./...
-	if [ $(CGO) = 1 ]; then CGO_ENABLED=1 $(GOLANGCI_LINT) run ./worker/gpu ./bench/gpu; fi
+	@# With -trimpath, what cgo has generated in another checkout is reused, and names files that may be gone.
+	if [ $(CGO) = 1 ]; then CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI_LINT) run ./worker/gpu ./bench/gpu; fi
 	cd bench/limits && CGO_ENABLED=0 $(GO) vet .
 	$(BUF) lint
 	@set -e; out=$$($(GOFUMPT) -l .); \
