@@ -53,6 +53,6 @@ func (w *warmRecords) awaitObject(record uint64) (failure error) {
 
 func (w *warmRecords) releaseObject(offset uint64) {
 	if w.objects != nil {
-		w.objects.Release([]sharding.Run{{First: w.Record(offset), Count: 1}})
+		w.objects.Release(w.Record(offset))
 	}
 }

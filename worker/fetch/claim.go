@@ -9,6 +9,13 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// The files that a task has released are removed when they are this many, or have this many bytes, or its claim
+// ends. To update the sets and wake a thread for each would take longer than the removal.
+const (
+	maxReleasedFiles = 64
+	maxReleasedBytes = 4 << 20
+)
+
 // ErrStopped is the error of an Await that was given up.
 var ErrStopped = errors.New("stopped while its objects were fetched")
 
@@ -20,6 +27,9 @@ type Claim struct {
 	missing sharding.Set // of records, those to be fetched ahead
 	// process numbers the process for which Await gets files, among all of the store; 0: it has got none yet.
 	process uint64
+	// released are done, and still among records.
+	released      []uint64
+	releasedBytes int64
 }
 
 // NextProcess says that the process which has got files so far has ended. Await then fetches those again that it
@@ -69,6 +79,9 @@ func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(re
 		c.process = s.processes
 	}
 	for _, run := range records {
+		if slices.ContainsFunc(c.released, func(record uint64) bool { return run.First <= record && record < run.End() }) {
+			c.discardReleased()
+		}
 		c.records.AddRange(run.First, run.Count)
 		c.missing.RemoveRange(run.First, run.Count)
 		for record := run.First; record < run.End(); record++ {
@@ -93,19 +106,31 @@ func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(re
 	return nil
 }
 
-// Release gives up records that the task has done.
-func (c *Claim) Release(records []sharding.Run) {
-	s := c.job.store
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var released sharding.Set
-	for _, run := range records {
-		c.records.RemoveRange(run.First, run.Count)
-		c.missing.RemoveRange(run.First, run.Count)
-		released.AddRange(run.First, run.Count)
+// Release gives up a record that the task has done.
+func (c *Claim) Release(record uint64) {
+	c.job.store.mu.Lock()
+	defer c.job.store.mu.Unlock()
+	c.released = append(c.released, record)
+	if f := c.job.files[record]; f != nil {
+		c.releasedBytes += f.object.Size
 	}
+	if len(c.released) >= maxReleasedFiles || c.releasedBytes >= maxReleasedBytes {
+		c.discardReleased()
+	}
+}
+
+// discardReleased has the files of the released records removed. The caller holds Store.mu.
+func (c *Claim) discardReleased() {
+	var released sharding.Set
+	for _, record := range c.released {
+		released.Add(record)
+	}
+	c.released, c.releasedBytes = c.released[:0], 0
+	c.records.Subtract(&released)
+	c.missing.Subtract(&released)
 	c.job.discardUnwanted(&released)
-	s.startDownloads()
+	c.job.store.startRemoval()
+	c.job.store.startDownloads()
 }
 
 // Close gives up all records.
@@ -120,7 +145,7 @@ func (c *Claim) Close() {
 // set replaces the records. The caller holds Store.mu.
 func (c *Claim) set(records []sharding.Run) {
 	before := c.records
-	c.records, c.missing = sharding.Set{}, sharding.Set{}
+	c.records, c.missing, c.released, c.releasedBytes = sharding.Set{}, sharding.Set{}, nil, 0
 	for _, run := range records {
 		c.records.AddRange(run.First, run.Count)
 		c.missing.AddRange(run.First, run.Count)

@@ -115,9 +115,8 @@ func TestAheadWithinLimits(t *testing.T) {
 			wantOnDisk(t, j, 0, 1, 2)
 			await(t, c, run(0, 2))
 			wantOnDisk(t, j, 0, 1, 2, 3, 4)
-			c.Release(run(0, 2))
 			await(t, c, run(2, 4)) // more than the limit
-			wantOnDisk(t, j, 2, 3, 4, 5, 6, 7, 8)
+			wantOnDisk(t, j, 0, 1, 2, 3, 4, 5, 6, 7, 8)
 			c.Close()
 			wantOnDisk(t, j, 7, 8, 9)
 			c = j.Claim(run(7, 1))
@@ -153,7 +152,7 @@ func TestRecordComesBack(t *testing.T) {
 
 func TestReleasedFilesAreRemovedTogether(t *testing.T) {
 	t.Parallel()
-	for size, together := range map[int64]uint64{10: maxTrashFiles, maxTrashBytes / 2: 2, maxTrashBytes: 1} {
+	for size, together := range map[int64]uint64{10: maxReleasedFiles, maxReleasedBytes / 2: 2, maxReleasedBytes: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			_, j := open(t, t.TempDir(), nil, Limits{}, &bucket{})
 			j.source.Object = func(uint64) remote.Object { return remote.Object{URL: "s3://data/a", Size: size} }
@@ -166,13 +165,19 @@ func TestReleasedFilesAreRemovedTogether(t *testing.T) {
 			}
 			c := j.Claim(run(0, together+1))
 			await(t, c, run(0, together+1))
-			c.Release(run(0, together-1))
+			for record := range together - 1 {
+				c.Release(record)
+			}
 			wantFiles(together + 1)
-			c.Release(run(together-1, 1))
+			c.Release(together - 1)
 			wantFiles(1)
-			c.Release(run(together, 1))
-			await(t, c, run(together, 1)) // it must not wait for a trash that is never full
-			c.Release(run(together, 1))
+			c.Release(together)
+			await(t, c, run(together, 1)) // it is wanted again, so the next releases must not take it along
+			for record := range together {
+				c.Release(record)
+			}
+			wantFiles(1)
+			c.Release(together)
 			c.Close()
 			wantFiles(0)
 		})

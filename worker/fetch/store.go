@@ -30,11 +30,6 @@ const (
 	// waits for them.
 	maxDownloads = 64
 
-	// Files that tasks have released are removed when they are this many, or have this many bytes, or a claim
-	// ends. To wake a thread for each would take longer than the removal.
-	maxTrashFiles = 64
-	maxTrashBytes = 4 << 20
-
 	defaultAheadBytes   = 4 << 30
 	defaultAheadObjects = 8192
 )
@@ -66,7 +61,6 @@ type Store struct {
 	downloads int      // goroutines that download
 	processes uint64   // the last Claim.process
 	trash     []*file  // to be removed
-	trashSize int64    // in bytes
 	removing  bool     // a goroutine empties trash
 	closed    bool
 }
@@ -228,16 +222,13 @@ func (s *Store) releaseAhead(f *file) {
 	}
 }
 
-// remove puts f into the trash. The caller holds mu.
+// remove puts f into the trash, for the next startRemoval. The caller holds mu.
 func (s *Store) remove(f *file) {
 	if s.closed {
 		f.job.finishRemoval(f) // Close removes all or nothing
 		return
 	}
 	s.trash = append(s.trash, f)
-	if s.trashSize += f.object.Size; len(s.trash) >= maxTrashFiles || s.trashSize >= maxTrashBytes {
-		s.startRemoval()
-	}
 }
 
 // startRemoval has the trash emptied in the background. The caller holds mu.
@@ -253,7 +244,7 @@ func (s *Store) emptyTrash() {
 	defer s.mu.Unlock()
 	for len(s.trash) > 0 {
 		files := s.trash
-		s.trash, s.trashSize = nil, 0
+		s.trash = nil
 		// A job keeps at most two spare directories for each file that it has, and so none at its end.
 		spare := map[*Job]int{}
 		for _, f := range files {
