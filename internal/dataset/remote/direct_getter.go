@@ -3,8 +3,10 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -12,13 +14,9 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/encoding/httpbinding"
 )
-
-// emptySHA256 is the hash of a request without a body.
-const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 // directGetter gets whole objects of one bucket without the SDK's middleware, which is built anew for each
 // request and costs more CPU time than a small object's transfer. It repeats a request that the SDK has made
@@ -26,10 +24,10 @@ const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b785
 type directGetter struct {
 	client      s3.HTTPClient
 	bucketURL   url.URL     // Path and RawPath end with the slash before the key
+	host        string      // as the SDK has signed it: without a port that is the default
 	header      http.Header // what all requests have
-	signer      *v4.Signer  // nil: requests are not signed
+	signer      *getSigner  // nil: requests are not signed
 	credentials aws.CredentialsProvider
-	region      string
 
 	failed atomic.Pointer[time.Time] // when it was given up; nil: it is in use
 }
@@ -46,6 +44,8 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 		client: clientLike(options.HTTPClient, sent), credentials: options.Credentials, header: http.Header{},
 		bucketURL: url.URL{Scheme: sent.URL.Scheme, Host: sent.URL.Host, Path: strings.TrimSuffix(sent.URL.Path, key), RawPath: escaped},
 	}
+	g.host = cmp.Or(sent.Host, sent.URL.Host)
+	g.header.Set("Accept-Encoding", "identity")
 	for _, name := range [...]string{"User-Agent", "X-Amz-Checksum-Mode"} {
 		if value := sent.Header.Get(name); value != "" {
 			g.header.Set(name, value)
@@ -61,8 +61,7 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 	if !ok || !strings.HasPrefix(scope, "AWS4-HMAC-SHA256 ") {
 		return nil
 	}
-	g.region = scope[strings.LastIndexByte(scope, '/')+1:]
-	g.signer = v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // S3 escapes keys once
+	g.signer = &getSigner{region: scope[strings.LastIndexByte(scope, '/')+1:]}
 	g.header.Set("X-Amz-Content-Sha256", emptySHA256)
 	return g
 }
@@ -95,17 +94,14 @@ func (g *directGetter) send(ctx context.Context, key, etag string) (*http.Respon
 	u := g.bucketURL
 	u.Path += key
 	u.RawPath += httpbinding.EscapePath(key, false)
-	request := (&http.Request{Method: http.MethodGet, URL: &u, Header: g.header.Clone()}).WithContext(ctx)
-	request.Header.Set("If-Match", `"`+etag+`"`)
+	request := (&http.Request{Method: http.MethodGet, URL: &u, Host: g.host, Header: maps.Clone(g.header)}).WithContext(ctx)
+	request.Header["If-Match"] = []string{`"` + etag + `"`}
 	if g.signer != nil {
 		credentials, err := g.credentials.Retrieve(ctx) // from the SDK's cache, which renews them
 		if err != nil {
 			return nil, err
 		}
-		if err := g.signer.SignHTTP(ctx, credentials, request, emptySHA256, "s3", g.region, time.Now()); err != nil {
-			return nil, err
-		}
+		g.signer.sign(request, credentials, time.Now())
 	}
-	request.Header.Set("Accept-Encoding", "identity") // not signed: see s3store.AdaptToEndpoint
 	return g.client.Do(request)
 }

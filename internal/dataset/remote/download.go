@@ -66,7 +66,7 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 	if err != nil {
 		return nil, err
 	}
-	if !singleETag.MatchString(o.ETag) {
+	if !isSingleETag(o.ETag) {
 		return nil, fmt.Errorf("read %s: %q is not the ETag of an object", o.URL, o.ETag)
 	}
 	s, err := c.load(ctx)

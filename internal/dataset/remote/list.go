@@ -52,7 +52,7 @@ func List(ctx context.Context, pattern string) ([]Object, error) {
 		return nil, err
 	}
 	for _, o := range objects {
-		if !singleETag.MatchString(o.ETag) {
+		if !isSingleETag(o.ETag) {
 			return nil, fmt.Errorf("the server has no ETag for %s, so changes to it could not be noticed; upload it through S3", o.URL)
 		}
 	}

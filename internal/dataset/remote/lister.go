@@ -148,7 +148,7 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 	where := "list " + root + prefix
 	var out *s3.ListObjectsV2Output
 	if err := l.client.call(ctx, where, l.bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-		out, err = api.ListObjectsV2(ctx, in, inRegion)
+		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addContentsReader))
 		return err
 	}); err != nil {
 		return listPage{}, err

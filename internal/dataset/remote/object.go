@@ -35,12 +35,13 @@ type Object struct {
 // IsURL reports whether over names objects in S3 rather than files.
 func IsURL(over string) bool { return strings.HasPrefix(over, scheme) }
 
-var (
-	// bucketName is wider than the rules of AWS, since old buckets and other servers have more.
-	bucketName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$`)
-	// singleETag excludes * and lists, with which If-Match would accept objects that were not listed.
-	singleETag = lazyregexp.New(`^[^\x00-\x20\x7f"*,]+$`)
-)
+// bucketName is wider than the rules of AWS, since old buckets and other servers have more.
+var bucketName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$`)
+
+// isSingleETag excludes * and lists, with which If-Match would accept objects that were not listed.
+func isSingleETag(tag string) bool {
+	return tag != "" && !strings.ContainsFunc(tag, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '"' || r == '*' || r == ',' })
+}
 
 func splitURL(url string) (bucket, key string, err error) {
 	rest, ok := strings.CutPrefix(url, scheme)
