@@ -539,15 +539,15 @@ func (r *round) leaseSize(j *state.Job, attempt uint32, slots, leases uint64) ui
 }
 
 // maxTasksWhileLoading is for how many tasks of a slot objects are fetched while its warm program starts.
-const maxTasksWhileLoading = 16
+const maxTasksWhileLoading = 32
 
 // firstTasksPerSlot is how many tasks a slot gets before any duration is known. That is one, unless the worker
-// can fetch their objects while a warm program loads its model. Then at most a third of the job is given out.
+// can fetch their objects while a warm program loads its model. Then at most half of the job is given out.
 func firstTasksPerSlot(j *state.Job, allSlots uint64) uint64 {
 	if !fetchesObjects(j) || !j.Spec.GetSpace().GetMap().GetServe() {
 		return 1
 	}
-	return min(max((j.Ready()+j.Leased())/(3*max(allSlots, 1)), 1), maxTasksWhileLoading)
+	return min(max((j.Ready()+j.Leased())/(2*max(allSlots, 1)), 1), maxTasksWhileLoading)
 }
 
 // fusedProcesses is for how many processes of each slot a lease has tasks, where a process runs several:

@@ -235,7 +235,7 @@ func TestPlanFirstLeaseOfWarmProgram(t *testing.T) {
 		c.plan(false)
 		return c, c.st.Lease(c.st.Job(1).Leases()[0])
 	}
-	for size, want := range map[uint64]uint64{1000: 32, 24: 8, 10: 2} {
+	for size, want := range map[uint64]uint64{1000: 64, 24: 12, 7: 2} {
 		if _, l := start(size, "s3://bucket/*"); l.Remaining() != want || l.Slots() != 2 {
 			t.Errorf("of %d tasks a lease has %d in %d slots, want %d in 2", size, l.Remaining(), l.Slots(), want)
 		}

@@ -31,14 +31,14 @@ const (
 	maxDownloads = 64
 
 	defaultAheadBytes   = 4 << 30
-	defaultAheadObjects = 8192
+	defaultAheadObjects = 16384
 )
 
 // Limits bound the files that no task needs yet.
 type Limits struct {
 	// Bytes is by default a tenth of the free disk space, and at most 4 GiB.
 	Bytes int64
-	// Objects is 8192 by default.
+	// Objects is 16384 by default.
 	Objects int
 }
 
