@@ -73,19 +73,20 @@ func BenchmarkAWSBatchArray(b *testing.B) {
 				runs[(i+turn)%len(runs)]()
 			}
 		}
+		b.Logf("volley run %v\nendpoint %v\npolled %v", native.wall, quiet.wall, polled.wall)
 		var polledFor time.Duration
 		for _, d := range polled.wall {
 			polledFor += d
 		}
 		b.ReportMetric(ms(slices.Max(submits)), "submit-max-ms")
-		b.ReportMetric(median(native.wall).Seconds(), "run-s")
 		for name, times := range map[string]runTimes{"endpoint": quiet, "polled": polled} {
-			b.ReportMetric(median(times.wall).Seconds()/median(native.wall).Seconds(), name+"/run")
-			b.ReportMetric(median(times.cpu).Seconds()/median(native.cpu).Seconds(), name+"/run-cpu")
+			b.ReportMetric(medianRatio(times.wall, native.wall), name+"/run")
+			b.ReportMetric(medianRatio(times.cpu, native.cpu), name+"/run-cpu")
 		}
 		b.ReportMetric(float64(len(describes))/polledFor.Seconds(), "describes/s")
 		b.ReportMetric(ms(median(describes)), "describe-p50-ms")
 		b.ReportMetric(ms(percentile(describes, 0.99)), "describe-p99-ms")
+		b.ReportMetric(median(native.wall).Seconds(), "run-s")
 		b.ReportMetric(median(native.cpu).Seconds(), "run-cpu-s")
 	})
 }

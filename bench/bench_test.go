@@ -67,6 +67,16 @@ func writeJob(b *testing.B, dir, text string) string {
 
 func median(d []time.Duration) time.Duration { return percentile(d, 0.5) }
 
+// medianRatio compares each run with the base of its own round, since the machine's speed drifts between rounds.
+func medianRatio(runs, bases []time.Duration) float64 {
+	ratios := make([]float64, len(runs))
+	for i, run := range runs {
+		ratios[i] = run.Seconds() / bases[i].Seconds()
+	}
+	slices.Sort(ratios)
+	return (ratios[(len(ratios)-1)/2] + ratios[len(ratios)/2]) / 2
+}
+
 func percentile(d []time.Duration, p float64) time.Duration {
 	slices.Sort(d)
 	return d[min(int(p*float64(len(d))), len(d)-1)]

@@ -83,9 +83,9 @@ func BenchmarkMapOverS3(b *testing.B) {
 			remote, remoteCPU, serverCPU = append(remote, took[1]), append(remoteCPU, checkRows(fromS3)), append(serverCPU, server.CPUTime())
 			b.Logf("from disk %v, from S3 %v", took[0], took[1])
 		}
+		b.ReportMetric(medianRatio(disk, remote), "s3/disk")
 		b.ReportMetric(float64(n)/median(disk).Seconds(), "disk-images/s")
 		b.ReportMetric(float64(n)/median(remote).Seconds(), "s3-images/s")
-		b.ReportMetric(median(disk).Seconds()/median(remote).Seconds(), "s3/disk")
 		// Of volley and the program, without the server.
 		b.ReportMetric(ms(median(diskCPU))/float64(n), "disk-cpu-ms/image")
 		b.ReportMetric(ms(median(remoteCPU))/float64(n), "s3-cpu-ms/image")
