@@ -82,17 +82,17 @@ func (c *explanationCache) explainAll(ctx context.Context, keys []explanationKey
 		go func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), explanationLifetime)
 			defer cancel()
-			c.compute(ctx, aging, map[string]*volleyv1.ExplainJobResponse{})
+			c.explainAndCache(ctx, aging, map[string]*volleyv1.ExplainJobResponse{})
 		}()
 	}
 	if len(missing) > 0 {
-		c.compute(ctx, missing, out)
+		c.explainAndCache(ctx, missing, out)
 	}
 	return out
 }
 
-// compute adds new explanations to the cache and to out.
-func (c *explanationCache) compute(ctx context.Context, keys []explanationKey, out map[string]*volleyv1.ExplainJobResponse) {
+// explainAndCache adds new explanations to the cache and to out.
+func (c *explanationCache) explainAndCache(ctx context.Context, keys []explanationKey, out map[string]*volleyv1.ExplainJobResponse) {
 	expires := time.Now().Add(explanationLifetime)
 	var group errgroup.Group
 	group.SetLimit(maxExplaining)

@@ -392,7 +392,7 @@ func (d *drainer) grantDrained(tier int32) {
 func (d *drainer) grantOrMove(e *drain) {
 	r, c := d.r, e.class
 	if own := r.s.Worker(e.num); !e.isHandover {
-		if d.yields(e, own) {
+		if d.yieldsToIdleOwner(e, own) {
 			d.offerToIdleOwner(c.Contender().Line(), own)
 		}
 		if d.grantOne(c, own) {
@@ -405,7 +405,7 @@ func (d *drainer) grantOrMove(e *drain) {
 			continue
 		}
 		if other := d.drainOn(w); other != nil {
-			if e.large && !holdsAny(c.Contender()) && other.class.Contender().Line() == c.Contender().Line() && d.yields(other, w) && d.grantOne(c, w) {
+			if e.large && !holdsAny(c.Contender()) && other.class.Contender().Line() == c.Contender().Line() && d.yieldsToIdleOwner(other, w) && d.grantOne(c, w) {
 				return
 			}
 			continue
@@ -427,9 +427,9 @@ func (d *drainer) grantOrMove(e *drain) {
 	}
 }
 
-// yields reports whether the task of e has room on its worker now, but lets a large task of an owner who has nothing
+// yieldsToIdleOwner reports whether the task of e has room on its worker now, but lets a large task of an owner who has nothing
 // running go first. It does so during a half-life, if its own owner has something running.
-func (d *drainer) yields(e *drain, w *state.Worker) bool {
+func (d *drainer) yieldsToIdleOwner(e *drain, w *state.Worker) bool {
 	return holdsAny(e.class.Contender()) && !d.isOverdue(e) && fits(w.Room(), e.key.Shape) > 0
 }
 

@@ -41,7 +41,7 @@ func (t *fairTurns) plan(r *round) {
 			switch line := t.current.Line(); {
 			case !quickFilled && line.Kind == state.CPUUse && holdsAny(t.current): // newcomers have had their turns
 				quickFilled, t.current = true, nil
-				r.reserved.quick.fill(r, line)
+				r.reserved.quick.grantShortestTasks(r, line)
 			case !r.reserved.drainer.closeBefore(tier, t.current): // else it may have no room any more
 				t.giveTurn()
 			}
@@ -55,7 +55,7 @@ func (t *fairTurns) plan(r *round) {
 func (t *fairTurns) begin(r *round) {
 	t.r = r
 	t.room.begin(r)
-	r.reserved.quick.choose(r)
+	r.reserved.quick.chooseWorkers(r)
 	t.passedOver = t.passedOver[:0]
 	// The order may have changed, so that others may use these workers now.
 	for _, k := range r.reserved.kept {

@@ -48,8 +48,8 @@ func (q *quickWorkers) noteDrain(e *drain, now int64) {
 	q.nums = slices.DeleteFunc(q.nums, func(num uint32) bool { return num == e.num })
 }
 
-// choose picks the workers that are expected to have room for a large task soonest, unless it has just done so.
-func (q *quickWorkers) choose(r *round) {
+// chooseWorkers picks the workers that are expected to have room for a large task soonest, unless it has just done so.
+func (q *quickWorkers) chooseWorkers(r *round) {
 	now := r.s.Now()
 	if q.large == nil || now-q.chosenAt < forecastEveryMS {
 		return
@@ -81,8 +81,8 @@ func (q *quickWorkers) choose(r *round) {
 	q.nums, q.chosenAt = nums[:min(len(nums), fitting/quickWorkerOneIn, maxQuickWorkers)], now
 }
 
-// fill grants the room on quick workers to the shortest tasks of a line, and keeps what is left over for them.
-func (q *quickWorkers) fill(r *round, line *state.Line) {
+// grantShortestTasks grants the room on quick workers to the shortest tasks of a line, and keeps what is left over for them.
+func (q *quickWorkers) grantShortestTasks(r *round, line *state.Line) {
 	d := &r.reserved.drainer
 	for _, num := range q.nums {
 		w := r.s.Worker(num)

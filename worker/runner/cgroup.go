@@ -51,8 +51,8 @@ type cgroup interface {
 	killAll() bool
 	// isEmpty reports whether it is known to have no process, and no cgroup below it.
 	isEmpty() bool
-	// renew prepares an empty cgroup for another task, which gets a full quota of CPU time. False: it cannot be used.
-	renew() bool
+	// refillCPUQuota prepares an empty cgroup for another task, which gets a full quota of CPU time. False: it cannot be used.
+	refillCPUQuota() bool
 	// memory says whether a process was killed for memory, and the peak in bytes, 0
 	// when the kernel does not tell.
 	memory() (oom oomKill, peak int64)

@@ -200,8 +200,8 @@ func (c *cgroup1) isEmpty() bool {
 	return err == nil && len(procs) == 0 && !slices.ContainsFunc(c.dirs, c.owner.files.mayHaveChildren)
 }
 
-// renew writes the quota again, which refills it (Linux 6.1, tg_set_cfs_bandwidth).
-func (c *cgroup1) renew() bool {
+// refillCPUQuota writes the quota again, which refills it (Linux 6.1, tg_set_cfs_bandwidth).
+func (c *cgroup1) refillCPUQuota() bool {
 	return c.cpuDir == "" || c.owner.files.write(filepath.Join(c.cpuDir, "cpu.cfs_quota_us"), c.quota) == nil
 }
 

@@ -309,9 +309,9 @@ func (c *cgroup2) writeCPULimit() error {
 	return c.owner.files.write(filepath.Join(c.dir, "cpu.max"), fmt.Sprintf("%d %d", quota, period))
 }
 
-// renew writes the quota again, which refills it. While the controllers are off it refuses, so that create turns
+// refillCPUQuota writes the quota again, which refills it. While the controllers are off it refuses, so that create turns
 // them on.
-func (c *cgroup2) renew() bool {
+func (c *cgroup2) refillCPUQuota() bool {
 	c.owner.switching.RLock()
 	defer c.owner.switching.RUnlock()
 	return !c.owner.released && c.writeCPULimit() == nil

@@ -22,9 +22,9 @@ type slotCgroup struct {
 	limits Limits
 }
 
-// acquire returns an empty cgroup with the limits.
-func (s *slotCgroup) acquire(groups cgroups, limits Limits) (cgroup, error) {
-	if g := s.spare; g != nil && s.limits == limits && g.renew() {
+// reuseOrCreate returns an empty cgroup with the limits.
+func (s *slotCgroup) reuseOrCreate(groups cgroups, limits Limits) (cgroup, error) {
+	if g := s.spare; g != nil && s.limits == limits && g.refillCPUQuota() {
 		s.spare = nil
 		return g, nil
 	}

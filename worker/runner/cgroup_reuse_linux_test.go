@@ -44,21 +44,21 @@ func TestWhichCgroupsAreReused(t *testing.T) {
 			}
 			defer g.scopes.unlock()
 			var slot slotCgroup
-			acquire := func(l Limits) *cgroup2 {
-				c, err := slot.acquire(g, l)
+			reuseOrCreate := func(l Limits) *cgroup2 {
+				c, err := slot.reuseOrCreate(g, l)
 				c2, ok := c.(*cgroup2)
 				if !ok {
 					t.Fatal(err)
 				}
 				return c2
 			}
-			e := &ending{fakeKernel: k, cgroup2: acquire(limits), next: limits}
+			e := &ending{fakeKernel: k, cgroup2: reuseOrCreate(limits), next: limits}
 			k.put(filepath.Join(e.dir, "memory.peak"), "500000\n")
 			if err := tt.change(e); err != nil {
 				t.Fatal(err)
 			}
 			slot.release(e.cgroup2, e.wasKilled)
-			next := acquire(e.next)
+			next := reuseOrCreate(e.next)
 			if names, _ := k.children(g.scope); (next == e.cgroup2) != tt.want || len(names) != 1 {
 				t.Errorf("the next task gets %s of %v; want a reuse: %v", filepath.Base(next.dir), names, tt.want)
 			}
@@ -72,7 +72,7 @@ func TestWhichCgroupsAreReused(t *testing.T) {
 			if err := g.release(); err != nil {
 				t.Fatal(err)
 			}
-			if got := k.get(filepath.Join(acquire(e.next).dir, "cpu.max")); got != "50000 100000" {
+			if got := k.get(filepath.Join(reuseOrCreate(e.next).dir, "cpu.max")); got != "50000 100000" {
 				t.Errorf("after a release the quota is %q", got)
 			}
 		})

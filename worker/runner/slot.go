@@ -211,7 +211,7 @@ func (s *Slot) fork(spec *Spec, dataLimit int64) (int, error) {
 
 func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	if s.r.groups != nil {
-		g, err := s.cgroup.acquire(s.r.groups, limits)
+		g, err := s.cgroup.reuseOrCreate(s.r.groups, limits)
 		if err != nil {
 			return &StartError{Reason: "cgroup for the task's limits: " + err.Error(), Err: err}
 		}

@@ -32,7 +32,7 @@ type outage struct {
 
 // waitAfter notes the result of a call of the SDK. If that should be made again, it pauses and returns true.
 func (o *outage) waitAfter(ctx context.Context, err error) bool {
-	if ctx.Err() != nil || !o.note(err) {
+	if ctx.Err() != nil || !o.recordAnswer(err) {
 		return false
 	}
 	select {
@@ -43,7 +43,7 @@ func (o *outage) waitAfter(ctx context.Context, err error) bool {
 	}
 }
 
-func (o *outage) note(err error) (goesOn bool) {
+func (o *outage) recordAnswer(err error) (goesOn bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !isServerAway(err) {
