@@ -20,10 +20,15 @@ import (
 )
 
 const (
-	// maxBatchJobs bounds a batch. Larger ones save nothing more, and leave a core idle.
-	maxBatchJobs = 32
+	// maxBatchJobs bounds a batch. Larger ones save little more, and leave a core idle.
+	maxBatchJobs = 64
 	// batchShare: a smaller batch leaves when it has one job for so many that are under way.
 	batchShare = 3
+	// manyCallers is from how many concurrent callers on a batch waits for those that are missing.
+	manyCallers = 16
+	// maxGather is how long it waits for them, and rememberCallers for how long they are expected.
+	maxGather       = 2 * time.Millisecond
+	rememberCallers = time.Second
 	// maxBatchedJob bounds the size of a job in a batch, in bytes.
 	maxBatchedJob = 64 << 10
 	// askAgainAfter is how long no batch is sent after a coordinator was too old for one.
@@ -31,9 +36,13 @@ const (
 )
 
 // submitBatcher sends the jobs of concurrent calls of Submit in batches, since a call costs more
-// than the job in it. It has no timer. A job waits only while several times as many are under way as
-// wait with it, so a few callers never wait, and many keep several batches under way: the
-// coordinator checks one while it syncs another.
+// than the job in it. A job waits while several times as many are under way as wait with it, so a few
+// callers never wait, and many keep several batches under way: the coordinator checks one while it
+// syncs another.
+//
+// Many callers that come in bursts would begin each with several small batches, and each of those costs
+// the coordinator a write to its disk. So a job also waits, for maxGather at most, until as many callers
+// are here as were a moment ago.
 //
 // Whatever goes wrong with a batch, its jobs are then sent one by one, and get their own errors and
 // retries. Their idempotency keys make that safe.
@@ -47,6 +56,11 @@ type submitBatcher struct {
 	waiting []*batchedJob
 	// leaving is set while a goroutine is about to take the next batch.
 	leaving bool
+	// mostCallers is how many jobs were under way or waiting at mostCallersAt.
+	mostCallers   int
+	mostCallersAt time.Time
+	// gatherTimer calls sendIfDue when the oldest waiting job has waited for maxGather; nil: none runs.
+	gatherTimer *time.Timer
 	// pausedUntil is when batches are tried again.
 	pausedUntil time.Time
 }
@@ -58,7 +72,9 @@ type batchedJob struct {
 	encoded []byte
 	// outcome gets one value; nil means that the job is to be sent alone.
 	outcome chan *volleyv1.SubmitOutcome
-	// batch is nil while the job waits. It is guarded by the batcher's mutex.
+	// The batcher's mutex guards the rest.
+	since time.Time
+	// batch is nil while the job waits.
 	batch *submitBatch
 }
 
@@ -82,10 +98,7 @@ func (b *submitBatcher) submit(ctx context.Context, req *volleyv1.SubmitJobReque
 	if job == nil {
 		return alone()
 	}
-	b.mu.Lock()
-	b.waiting = append(b.waiting, job)
-	b.sendIfDue()
-	b.mu.Unlock()
+	b.addWaiting(job)
 	select {
 	case <-ctx.Done():
 		b.abandon(job)
@@ -131,11 +144,30 @@ func newBatchedJob(req *volleyv1.SubmitJobRequest) *batchedJob {
 func (b *submitBatcher) beginAlone() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.underWay+len(b.waiting) > 0 && time.Now().After(b.pausedUntil) {
+	if now := time.Now(); (b.callers() > 0 || b.expectsMore(now)) && now.After(b.pausedUntil) {
 		return false
 	}
 	b.underWay++
 	return true
+}
+
+// addWaiting adds a job to the next batches.
+func (b *submitBatcher) addWaiting(job *batchedJob) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	job.since, b.waiting = time.Now(), append(b.waiting, job)
+	if b.callers() >= b.mostCallers || job.since.Sub(b.mostCallersAt) >= rememberCallers {
+		b.mostCallers, b.mostCallersAt = b.callers(), job.since
+	}
+	b.sendIfDue()
+}
+
+// callers counts the jobs that are under way or wait. Called with mu held.
+func (b *submitBatcher) callers() int { return b.underWay + len(b.waiting) }
+
+// expectsMore reports whether there were many callers a moment ago, and more than now. Called with mu held.
+func (b *submitBatcher) expectsMore(now time.Time) bool {
+	return b.mostCallers >= manyCallers && b.callers() < b.mostCallers && now.Sub(b.mostCallersAt) < rememberCallers
 }
 
 // finish notes that jobs have been answered.
@@ -159,10 +191,32 @@ func (b *submitBatcher) abandon(job *batchedJob) {
 
 // sendIfDue starts the next batch if enough jobs wait. Called with mu held.
 func (b *submitBatcher) sendIfDue() {
-	if n := len(b.waiting); !b.leaving && n > 0 && (n >= maxBatchJobs || n*batchShare >= b.underWay) {
+	if n := len(b.waiting); !b.leaving && n > 0 && (n >= maxBatchJobs || n*batchShare >= b.underWay && !b.gathers()) {
 		b.leaving = true
 		go b.sendBatch()
 	}
+}
+
+// gathers reports whether the next batch waits for more callers, and then has sendIfDue called when its time
+// is over. Called with mu held.
+func (b *submitBatcher) gathers() bool {
+	now := time.Now()
+	left := maxGather - now.Sub(b.waiting[0].since)
+	if left <= 0 && b.callers() == 1 {
+		b.mostCallers = 1 // the others have gone, so its next job need not wait
+	}
+	if left <= 0 || !b.expectsMore(now) {
+		return false
+	}
+	if b.gatherTimer == nil {
+		b.gatherTimer = time.AfterFunc(left, func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.gatherTimer = nil
+			b.sendIfDue()
+		})
+	}
+	return true
 }
 
 // sendBatch sends the jobs that wait longest, and hands out their outcomes.
@@ -209,6 +263,9 @@ func (b *submitBatcher) takeWaiting(cancel context.CancelFunc) []*batchedJob {
 	}
 	b.underWay += len(jobs)
 	b.leaving = false
+	if b.gatherTimer != nil && b.gatherTimer.Stop() {
+		b.gatherTimer = nil
+	}
 	b.sendIfDue()
 	return jobs
 }

@@ -168,6 +168,58 @@ func TestFewSubmitsDoNotWait(t *testing.T) {
 	})
 }
 
+func TestBurstOfSubmitsIsOneBatch(t *testing.T) {
+	t.Parallel()
+	const callers = 40
+	// afterBurst returns a server whose client has just had that many callers.
+	afterBurst := func(t *testing.T) *batchServer {
+		t.Helper()
+		s := newBatchServer()
+		calls := s.beginMany(t.Context(), callers)
+		close(s.released)
+		wantAllSubmitted(t, calls)
+		synctest.Wait()
+		s.batches, s.alone = nil, nil
+		return s
+	}
+	for _, c := range []struct {
+		name           string
+		pause          time.Duration
+		callers        int
+		batches, alone int
+		took           time.Duration
+	}{
+		{name: "as many callers", callers: callers, batches: 1},
+		{name: "fewer", callers: callers / 2, batches: 1, took: maxGather},
+		{name: "much later", pause: rememberCallers, callers: 1, alone: 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := afterBurst(t)
+				<-time.After(c.pause)
+				begin := time.Now()
+				wantAllSubmitted(t, s.beginMany(t.Context(), c.callers))
+				if took := time.Since(begin); len(s.batches) != c.batches || len(s.alone) != c.alone || took != c.took {
+					t.Errorf("after %v: batches %v, alone %v", took, s.batches, s.alone)
+				}
+			})
+		})
+	}
+	t.Run("one caller waits once", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			s, begin := afterBurst(t), time.Now()
+			for range 10 {
+				wantAllSubmitted(t, s.beginMany(t.Context(), 1))
+			}
+			if took := time.Since(begin); took != maxGather {
+				t.Errorf("ten submits took %v", took)
+			}
+		})
+	})
+}
+
 func TestFailedBatchIsSentOneByOne(t *testing.T) {
 	t.Parallel()
 	for _, code := range []codes.Code{codes.Unimplemented, codes.Unavailable, codes.PermissionDenied} {
