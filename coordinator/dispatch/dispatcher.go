@@ -37,6 +37,7 @@ type Engine interface {
 	GettingImages(ctx context.Context, ids map[uint32][]string) error
 	WorkerLease() time.Duration
 	EarliestLoss() time.Duration
+	ReportLag() time.Duration
 	Leading() bool
 	View(ctx context.Context, f func(*state.State)) error
 }
@@ -165,7 +166,7 @@ var (
 // Release turns the effects of a durable batch into messages; see
 // engine.Release.
 func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
-	pace := uint32(scheduler.ReportEvery(st.ReadyWorkers()).Milliseconds())
+	pace := uint32(scheduler.ReportEvery(st.ReadyWorkers(), d.engine.ReportLag()).Milliseconds())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var purged, deleted []uint64

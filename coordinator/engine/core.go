@@ -153,6 +153,7 @@ type Core struct {
 	blocks    blockTimers
 	snapshots snapshotter
 	polled    polledJobs
+	lag       reportLag
 	// events are those of the batches in flight and of the open one, in order.
 	events []state.Event
 
@@ -179,7 +180,8 @@ type batch struct {
 	replies []func(error)
 	// copies are of the polled jobs that it changes.
 	copies     []jobCopy
-	proposedAt time.Duration // by the Boot clock
+	// By the Boot clock. firstReportAt is when its oldest report arrived; 0: it has none.
+	proposedAt, firstReportAt time.Duration
 }
 
 // NewCore returns a Core with an empty state, ready for the first event of the journal.
@@ -341,6 +343,13 @@ func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 			}
 			reply(r, err)
 		})
+	}
+}
+
+// noteReportWait says that a report has waited so long to be applied.
+func (c *Core) noteReportWait(wait time.Duration) {
+	if c.open.firstReportAt == 0 && len(c.open.entries) > 0 { // they come in order
+		c.open.firstReportAt = c.boot() - max(wait, 0)
 	}
 }
 
@@ -525,6 +534,7 @@ func (c *Core) Flush(now time.Time) error {
 			}
 			var planErr error
 			c.sched.SetTime(now.UnixMilli())
+			c.sched.SetLag(c.lag.average)
 			c.sched.Plan(c.state, full, func(e *journalv1.Entry) {
 				if _, err := c.apply(now, e); err != nil && planErr == nil {
 					planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)
@@ -585,6 +595,10 @@ func (c *Core) propose() error {
 func (c *Core) releaseBatch(record uint64) {
 	b := c.inFlight[0]
 	c.inFlight, c.confirmedAt = c.inFlight[1:], b.proposedAt
+	if b.firstReportAt > 0 {
+		at := c.boot()
+		c.lag.add(at-b.firstReportAt, at)
+	}
 	c.polled.publish(b.copies)
 	c.polled.leadsAt(c.confirmedAt)
 	c.publishEvents(record, b.events)

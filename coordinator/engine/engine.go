@@ -68,6 +68,8 @@ type command struct {
 	entry *journalv1.Entry
 	reply Reply
 	views Views
+	// arrived is set for the report of a worker.
+	arrived time.Time
 }
 
 type query struct {
@@ -120,6 +122,9 @@ func (e *Engine) WorkerLease() time.Duration { return e.core().Options().WorkerL
 
 // EarliestLoss is the shortest silence after which a worker can be declared lost.
 func (e *Engine) EarliestLoss() time.Duration { return e.core().Options().EarliestLoss() }
+
+// ReportLag is how long the reports of workers have lately taken to become durable. Only Release may call it.
+func (e *Engine) ReportLag() time.Duration { return e.core().lag.average }
 
 // Proposed counts the batches that were given to the journal, and their bytes.
 // It may be called from any goroutine.
@@ -278,6 +283,9 @@ func (e *Engine) handle(now time.Time, m any) {
 	switch m := m.(type) {
 	case command:
 		core.DoWith(now, m.entry, m.views, m.reply)
+		if !m.arrived.IsZero() {
+			core.noteReportWait(now.Sub(m.arrived))
+		}
 	case query:
 		if m.local {
 			core.ReadLocal(m.read, m.done)
@@ -418,7 +426,11 @@ func (e *Engine) wait(ctx context.Context, queue chan<- any, c command) (state.R
 // goroutine when it is durable or refused. It blocks only while the queue is
 // full, which is how a busy coordinator slows its workers down.
 func (e *Engine) Send(ctx context.Context, entry *journalv1.Entry, reply Reply) error {
-	return e.send(ctx, e.fromWorkers, command{entry: entry, reply: reply})
+	c := command{entry: entry, reply: reply}
+	if entry.GetWorkerReport() != nil {
+		c.arrived = time.Now()
+	}
+	return e.send(ctx, e.fromWorkers, c)
 }
 
 // Touch renews a worker's lease with the coordinator.

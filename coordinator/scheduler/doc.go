@@ -36,9 +36,9 @@
 // A lease holds what may run at once, and beyond that a backlog which covers
 // Options.Target of work by the measured mean duration of the job's tasks:
 // thousands of tasks of a microsecond, none of tasks longer than Target. In a
-// large cluster workers report more rarely, see ReportEvery, and hold more. A
-// lease is topped up when half of the backlog is used. Near the end of a job no lease
-// gets more than its share of half of what is left (guided self-scheduling,
+// large cluster workers report more rarely and hold more, the more so while the coordinator lags; see ReportEvery. A
+// lease is topped up when half of the backlog is used. No lease
+// gets more than its share of half of what is left in its class (guided self-scheduling,
 // Polychronopoulos and Kuck, 1987), down to one report interval of work. What an idle
 // worker could run is taken back from the backlog of others. A lease with devices runs one
 // task at a time; a worker has one for each set of devices, each with its own backlog. A map over objects in S3

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// guessLastsPlans is after how many full plans a job without a result counts as long.
+	// guessLastsPlans is after how many full plans a job without a result counts as long, beyond two report intervals.
 	guessLastsPlans = 2
 	// maxWatchedJobs and maxPrograms bound the time and the memory of firstLeases.
 	maxWatchedJobs = 256
@@ -68,7 +68,7 @@ func (f *firstLeases) guessDuration(s *state.State, j *state.Job) uint64 {
 }
 
 // maxGuessedDuration is the longest task whose duration is guessed. Longer ones are mostly reported one by one anyway.
-func maxGuessedDuration(s *state.State) time.Duration { return ReportEvery(s.ReadyWorkers()) / 2 }
+func maxGuessedDuration(s *state.State) time.Duration { return ReportEvery(s.ReadyWorkers(), 0) / 2 }
 
 // mayGuessDuration reports whether the job is an array that needs only room, and has no estimate that says it is long.
 func mayGuessDuration(s *state.State, j *state.Job) bool {
@@ -78,7 +78,8 @@ func mayGuessDuration(s *state.State, j *state.Job) bool {
 
 // review learns from the watched jobs that have a result or are overdue, and takes back backlogs that are twice as
 // long as they should be. It begins each Plan.
-func (f *firstLeases) review(s *state.State, full bool, backlog time.Duration, emit Emit) {
+func (f *firstLeases) review(s *state.State, full bool, reportEvery, backlog time.Duration, emit Emit) {
+	patience := guessLastsPlans + int(2*reportEvery/FullPlanInterval)
 	if full {
 		for i := range f.watched {
 			f.watched[i].fullPlans++
@@ -92,7 +93,7 @@ func (f *firstLeases) review(s *state.State, full bool, backlog time.Duration, e
 		switch us := j.MeanDuration(); {
 		case us == 0 && j.Terminal():
 			return true
-		case us == 0 && w.fullPlans < guessLastsPlans:
+		case us == 0 && w.fullPlans < patience:
 			return false
 		case us == 0 || us > uint64(maxGuessedDuration(s).Microseconds()):
 			delete(f.byProgram, w.program)

@@ -90,8 +90,8 @@ func TestEachWorkerGetsABacklog(t *testing.T) {
 	c := newSmallArrays(t, minShortJobs, 10*time.Millisecond)
 	c.connect("b", 1, 1)
 	a := c.startNext(fitSpec(), 2)
-	if b := c.leases("b", false)[0]; a.Job != b.Job || a.Remaining() != 5 || b.Remaining() != 5 {
-		t.Errorf("leases have %d tasks of job %d and %d of job %d, want a report interval of one job in each", a.Remaining(), a.Job, b.Remaining(), b.Job)
+	if b := c.leases("b", false)[0]; a.Job != b.Job || a.Remaining() != 10 || b.Remaining() != 7 {
+		t.Errorf("leases have %d tasks of job %d and %d of job %d, want a quarter of the ready tasks of both jobs in each", a.Remaining(), a.Job, b.Remaining(), b.Job)
 	}
 }
 
@@ -119,5 +119,20 @@ func TestWrongGuessIsTakenBack(t *testing.T) {
 				t.Errorf("the next job's first lease has %d tasks, want no more guesses", c.lease().Remaining())
 			}
 		})
+	}
+}
+
+// TestGuessWaitsForRareReports: where workers report rarely, a first result is not late after half a second.
+func TestGuessWaitsForRareReports(t *testing.T) {
+	t.Parallel()
+	c := newSmallArrays(t, minShortJobs, time.Millisecond)
+	c.startNext(fitSpec(), 2)
+	watched := &c.p.firstLeases
+	for range 9 {
+		watched.review(c.st, true, time.Second, 4*time.Second, func(e *journalv1.Entry) { t.Fatalf("too early: %v", e) })
+	}
+	asked := 0
+	if watched.review(c.st, true, time.Second, 4*time.Second, func(*journalv1.Entry) { asked++ }); asked != 1 {
+		t.Errorf("%d backlogs were taken back after 2.5 s, want 1", asked)
 	}
 }

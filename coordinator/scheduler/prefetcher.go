@@ -58,7 +58,7 @@ func (pf *prefetcher) plan(s *state.State, dirty []uint32, full bool, target tim
 		return
 	}
 	pf.s, pf.emit, pf.granted, pf.sharedOut = s, emit, 0, pf.sharedOut[:0]
-	pf.target = max(target, backlogIntervals*ReportEvery(s.ReadyWorkers()))
+	pf.target = target
 	pf.durations.learn(s, pf.targetUS())
 	if full {
 		pf.advanceOverdue()

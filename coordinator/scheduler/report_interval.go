@@ -19,10 +19,18 @@ const (
 // report costs a write to the coordinator's disk: at 10 ms that was a twentieth of the CPU
 // time of two cores running /bin/true. With a fixed interval the coordinator of a large
 // cluster would spend all its time on reports of one task each.
-func ReportEvery(workers int) time.Duration {
-	return min(max(time.Duration(workers)*reportCost, minReportInterval), maxReportInterval)
+//
+// lag is how long reports take to become durable. A worker whose answer is late runs low and
+// reports sooner, so a coordinator that falls behind would get ever more reports. Instead
+// twice the lag is added, up to maxSlowdown: the reports of a few workers are not its cause.
+func ReportEvery(workers int, lag time.Duration) time.Duration {
+	budget := time.Duration(workers) * reportCost
+	return min(max(min(budget+2*lag, maxSlowdown*budget), minReportInterval), maxReportInterval)
 }
 
-// backlogIntervals is how many report intervals of work a worker should hold: one until it
-// reports, one until the answer arrives, and one to spare.
-const backlogIntervals = 3
+// maxSlowdown is by what factor a lagging coordinator may cut the rate of reports.
+const maxSlowdown = 4
+
+// backlogIntervals is how many report intervals of work a worker should hold. A lease is topped
+// up when half is left: one until it reports, and one until the answer arrives.
+const backlogIntervals = 4

@@ -17,8 +17,32 @@ func TestReportEvery(t *testing.T) {
 		0: 50 * time.Millisecond, 1: 50 * time.Millisecond, 500: 50 * time.Millisecond, 501: 50100 * time.Microsecond,
 		1000: 100 * time.Millisecond, 10_000: time.Second, 1_000_000: time.Second,
 	} {
-		if got := ReportEvery(workers); got != want {
+		if got := ReportEvery(workers, 0); got != want {
 			t.Errorf("%d workers report every %v, want %v", workers, got, want)
+		}
+	}
+}
+
+// TestLagSlowsReports: many workers report more rarely to a coordinator that lags, and hold more. A few do not.
+func TestLagSlowsReports(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		workers    int
+		lag, every time.Duration
+	}{{100, time.Minute, 50 * ms}, {200, 20 * ms, 60 * ms}, {200, time.Minute, 80 * ms}} {
+		c := newCluster(t, Options{})
+		c.p.SetLag(tt.lag)
+		c.job(10_000_000, nil)
+		for n := range tt.workers {
+			c.node(fmt.Sprint("n", n), 1)
+		}
+		c.settle()
+		c.finish("n0", 1, 0, 1, ms)
+		c.settle()
+		held := time.Duration(c.st.Lease(c.st.WorkerByNode("n0").Leases()[0]).Remaining()) * ms
+		if every := ReportEvery(tt.workers, tt.lag); every != tt.every || held != 4*every {
+			t.Errorf("%+v: workers report every %v and hold %v of work", tt, every, held)
 		}
 	}
 }
@@ -27,7 +51,7 @@ func TestReportEvery(t *testing.T) {
 // work until the answer is there.
 func TestBacklogFollowsPace(t *testing.T) {
 	t.Parallel()
-	for workers, want := range map[int]uint64{1: 20, 1000: 30} {
+	for workers, want := range map[int]uint64{1: 20, 1000: 40} {
 		c := newCluster(t, Options{})
 		c.job(10_000_000, nil)
 		for n := range workers {

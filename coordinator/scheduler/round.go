@@ -581,18 +581,37 @@ func topUpLevel(j *state.Job, slots, want uint64) uint64 {
 // sizeForTasks is leaseSize for tasks that have a process each, and take mean microseconds.
 func (r *round) sizeForTasks(j *state.Job, mean, slots, leases uint64) uint64 {
 	workers := max(r.s.ReadyWorkers(), 1)
-	pace := ReportEvery(workers)
+	pace := r.reportEvery()
 	want := slots * max(uint64(r.backlogTime().Microseconds())/mean, 1)
-	// Near the end of a job a lease shrinks to one report interval of work, not to one
+	// Near the end of its class a lease shrinks to one report interval of work, not to one
 	// task as in theory. Otherwise all workers report many times per interval, and the
 	// last quarter of an array of short tasks takes longer than the rest. The imbalance
 	// that remains is one interval at most, and takeBack evens it out.
-	share := max(j.Ready()/(2*r.expectedLeases(j, leases)), slots*(uint64(pace.Microseconds())/mean))
+	share := max(r.readyInClass(j)/(2*r.expectedLeases(j, leases)), slots*(uint64(pace.Microseconds())/mean))
 	least := slots
 	if fetchesObjects(j) && j.Ready() >= slots*uint64(workers)*leases {
 		least = 2 * slots // the worker fetches the objects of a slot's next task meanwhile
 	}
 	return max(min(want, share, r.p.opts.MaxLease), least)
+}
+
+// sampledJobs is from how many jobs readyInClass estimates.
+const sampledJobs = 8
+
+// readyInClass estimates the ready tasks of a job and the others of its class. Only the last of them has to end on all
+// workers at once: a worker that is done with an earlier one goes on with the next.
+func (r *round) readyInClass(j *state.Job) uint64 {
+	jobs := j.WaitingIn().Jobs()
+	if len(jobs) == 1 {
+		return j.Ready()
+	}
+	sample, sum := jobs[1:min(len(jobs), 1+sampledJobs)], uint64(0)
+	for _, id := range sample {
+		if later := r.s.Job(id); id != j.ID {
+			sum += min(later.Ready(), j.Size) // one large job says little of the others
+		}
+	}
+	return j.Ready() + sum/uint64(len(sample))*uint64(len(jobs)-1)
 }
 
 // expectedLeases is among how many leases the ready tasks of a job will be divided, if it can have so many on
@@ -607,8 +626,10 @@ func (r *round) expectedLeases(j *state.Job, perWorker uint64) uint64 {
 
 // backlogTime is how much work a lease holds for each slot.
 func (r *round) backlogTime() time.Duration {
-	return max(r.p.opts.Target, backlogIntervals*ReportEvery(r.s.ReadyWorkers()))
+	return max(r.p.opts.Target, backlogIntervals*r.reportEvery())
 }
+
+func (r *round) reportEvery() time.Duration { return ReportEvery(r.s.ReadyWorkers(), r.p.lag) }
 
 // fetchesObjects reports whether the job's records are objects in S3, which a task needs before it starts.
 func fetchesObjects(j *state.Job) bool {

@@ -77,7 +77,7 @@ func (l scaleLoad) run(tb tester) (cost loadCost) {
 				}
 			}
 		}
-		perInterval := int(ReportEvery(len(workers)) / l.taskTime)
+		perInterval := int(ReportEvery(len(workers), 0) / l.taskTime)
 		for n, w := range workers {
 			if w.busyUntil > cost.elapsed {
 				continue
@@ -142,6 +142,17 @@ func TestManyUsersCostFewEntries(t *testing.T) {
 	many := load.run(t)
 	if 100*many.elapsed > 102*one.elapsed || 100*many.entries() > 106*one.entries() || many.leases > 3*one.leases {
 		t.Errorf("%d users cost %+v, one %+v", load.users, many, one)
+	}
+}
+
+// TestManyJobsGetWholeBacklogs: one user's jobs with few tasks for each worker run on fewer workers each.
+func TestManyJobsGetWholeBacklogs(t *testing.T) {
+	t.Parallel()
+	load := scaleLoad{users: 1, jobs: 1, workers: 30, tasks: 60_000, taskTime: 4 * time.Millisecond}
+	one := load.run(t)
+	load.jobs = 200
+	if many := load.run(t); 100*many.elapsed > 105*one.elapsed || many.leases > 2200 { // a backlog has 50 tasks
+		t.Errorf("%d jobs cost %+v, one %+v", load.jobs, many, one)
 	}
 }
 

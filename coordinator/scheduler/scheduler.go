@@ -15,7 +15,7 @@ import (
 type Options struct {
 	// Target is how much work, by measured durations, a worker should hold
 	// beyond what runs. Longer hides slower round trips and makes messages
-	// rarer; shorter leaves less to take back at the end. It is three times
+	// rarer; shorter leaves less to take back at the end. It is four times
 	// ReportEvery where that is more. Default: 200 ms.
 	Target time.Duration
 	// MaxLease is the largest number of indexes that one lease may hold.
@@ -42,6 +42,8 @@ type Scheduler struct {
 	opts Options
 	// round counts the calls of Plan.
 	round uint64
+	// lag is that of ReportEvery.
+	lag time.Duration
 	// blocked is the round in which a class last found no room. It counts only if that was the
 	// previous round: room that comes free while a class has no work is not tracked, so all workers
 	// are tried when it has work again.
@@ -118,7 +120,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		}
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
-	p.firstLeases.review(s, all, r.backlogTime(), emit)
+	p.firstLeases.review(s, all, r.reportEvery(), r.backlogTime(), emit)
 	p.reservers.begin(r)
 	p.pools.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()
@@ -143,7 +145,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	backlogClaims{r}.takeBack()
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
-	p.prefetcher.plan(s, r.dirty, all, p.opts.Target, emit)
+	p.prefetcher.plan(s, r.dirty, all, r.backlogTime(), emit)
 	p.preemptor.preempt(r)
 	// The grants above marked workers as dirty, but those only lost room.
 	s.TakeDirtyWorkers()
@@ -155,6 +157,9 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 // SetTime tells the time in Unix milliseconds, for the plans that follow. The state knows only that of its
 // last entry, and tasks grow old without any.
 func (p *Scheduler) SetTime(ms int64) { p.preemptor.clock = ms }
+
+// SetLag tells how long reports have lately taken to become durable, see ReportEvery.
+func (p *Scheduler) SetLag(lag time.Duration) { p.lag = lag }
 
 // Avoid sets the workers, by number, that multi-node jobs get only as a last resort, because they
 // were not ready in time. It replaces the previous set.

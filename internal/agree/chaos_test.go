@@ -218,6 +218,7 @@ func (c *chaos) View(ctx context.Context, f func(*state.State)) error {
 
 func (c *chaos) Touch(context.Context, string, uint64) error  { return nil }
 func (c *chaos) WorkerLease() time.Duration                   { return time.Minute }
+func (c *chaos) ReportLag() time.Duration                     { return 0 }
 func (c *chaos) EarliestLoss() time.Duration                  { return time.Minute }
 func (c *chaos) Leading() bool                                { return true }
 func (c *chaos) MultiNodeReady(context.Context, uint64) error { return nil }
