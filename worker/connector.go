@@ -274,9 +274,7 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	}
 	c.sched.startTasks()
 	c.mu.notify() // Leave may be waiting for a task that was just revoked
-	for _, n := range m.GetForgetJobs() {
-		c.sched.forgetJob(n)
-	}
+	c.sched.forgetJobs(m.GetForgetJobs())
 	if gone := m.GetDeleteJobs(); len(gone) > 0 && c.procs != nil {
 		c.procs.RemoveJobs(gone)
 	}

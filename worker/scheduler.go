@@ -120,13 +120,20 @@ func (sc *scheduler) awaitPrepared(ctx context.Context, t *Task) error {
 	})
 }
 
-func (sc *scheduler) forgetJob(number uint64) {
-	if j := sc.jobs[number]; j != nil {
-		delete(sc.jobs, number)
-		sc.programs.dismissJob(number)
-		if sc.procs != nil {
-			sc.procs.Forget(j.Job, j.prep)
+func (sc *scheduler) forgetJobs(numbers []uint64) {
+	if len(numbers) == 0 {
+		return
+	}
+	forgotten := make(map[*executor.Job]*executor.Prepared, len(numbers))
+	for _, number := range numbers {
+		if j := sc.jobs[number]; j != nil {
+			delete(sc.jobs, number)
+			sc.programs.dismissJob(number)
+			forgotten[j.Job] = j.prep
 		}
+	}
+	if sc.procs != nil {
+		sc.procs.Forget(forgotten)
 	}
 }
 

@@ -18,8 +18,8 @@ const (
 	// maxReportBytes bounds a report, and the part of one lease in it, well below gRPC's default
 	// limit of 4 MiB for a message.
 	maxReportBytes = 1 << 20
-	// maxSpare is how many leaseNews are kept for reuse.
-	maxSpare = 64
+	// maxSpare is how many leaseNews are kept for reuse. Each separate job has one in its report.
+	maxSpare = 256
 )
 
 // Config configures a Core. T is the driver's data for each lease. The functions may be nil, and must not

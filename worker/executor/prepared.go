@@ -190,6 +190,7 @@ func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 	if len(spec.GetCommand()) == 0 {
 		return errors.New("the job has neither a command nor a run line")
 	}
+	p.words = make([]*sharding.Template, 0, len(spec.GetCommand()))
 	for i, w := range spec.GetCommand() {
 		t, err := parseTemplate(spec, w)
 		if err != nil {
@@ -232,13 +233,28 @@ func (p *Prepared) setParamNames(names []string) {
 	}
 }
 
-// buildBaseEnv builds the variables that all tasks of the job have. identity is the value of
-// VOLLEY_WORKER.
-func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, identity string) error {
-	p.baseEnv, p.gpusByNumber = BaseEnv(), spec.GetResources().GetGpuRequest().GetByNumber()
-	if cfg.UseBaseEnvOfJobs && len(spec.GetBaseEnv()) > 0 {
-		p.baseEnv = slices.Clone(spec.GetBaseEnv())
+// workerEnv has the variables, as NAME=VALUE, that a worker gives to the tasks of many jobs.
+type workerEnv struct {
+	base           []string // see BaseEnv
+	useBaseOfJobs  bool
+	node, identity string
+}
+
+func newWorkerEnv(cfg *Config, identity string) *workerEnv {
+	return &workerEnv{base: BaseEnv(), useBaseOfJobs: cfg.UseBaseEnvOfJobs, node: "VOLLEY_NODE=" + cfg.Name, identity: workerVariable + "=" + identity}
+}
+
+// jobVariables is how many variables buildBaseEnv adds to a plain job's own.
+const jobVariables = 9
+
+// buildBaseEnv builds the variables that all tasks of the job have.
+func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEnv) error {
+	p.gpusByNumber = spec.GetResources().GetGpuRequest().GetByNumber()
+	base := worker.base
+	if worker.useBaseOfJobs && len(spec.GetBaseEnv()) > 0 {
+		base = spec.GetBaseEnv()
 	}
+	p.baseEnv = append(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), base...)
 	if c := spec.GetContainer(); c != nil {
 		// Later entries win.
 		p.baseEnv = slices.Concat([]string{"PATH=" + defaultPath}, imagespec.Variant(c.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetEnv())
@@ -277,8 +293,8 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 		"VOLLEY_JOB_ID="+j.ID,
 		"VOLLEY_JOB_NAME="+spec.GetName(),
 		"VOLLEY_SIZE="+size,
-		"VOLLEY_NODE="+cfg.Name,
-		workerVariable+"="+identity,
+		worker.node,
+		worker.identity,
 		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), builtin.Queue),
 		"AWS_EXECUTION_ENV=VOLLEY")
 	if !p.inImage { // see Image.submitDir

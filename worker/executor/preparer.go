@@ -61,9 +61,8 @@ type preparer struct {
 	shellErr, portableErr   error
 }
 
-// prepareJob prepares j. identity is the value of VOLLEY_WORKER for its tasks. The inputs are checked for
-// changes until ctx ends.
-func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Prepared, error) {
+// prepareJob prepares j. The inputs are checked for changes until ctx ends.
+func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Prepared, error) {
 	spec := j.Spec
 	if reason := spec.GetAws().GetStartError(); reason != "" {
 		return nil, errors.New(reason)
@@ -85,7 +84,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 	if err := prep.parseSpace(spec); err != nil {
 		return nil, err
 	}
-	if err := prep.buildBaseEnv(j, spec, p.cfg, identity); err != nil {
+	if err := prep.buildBaseEnv(j, spec, env); err != nil {
 		return nil, err
 	}
 	if err := p.prepareTools(spec, prep); err != nil {
@@ -105,7 +104,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 	}
 	if err == nil {
 		prep.resolveProgram(&p.lookup, spec)
-		err = p.prepareGroups(ctx, j, prep, identity)
+		err = p.prepareGroups(ctx, j, prep, env)
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects())
@@ -124,7 +123,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	for i, digest := range digests {
 		blobs[i] = blobInput(digest)
 	}
-	if _, err := p.fetchInputs(ctx, blobs, p.log.With("job", j.ID)); err != nil {
+	if _, err := p.fetchInputs(ctx, blobs, j); err != nil {
 		return err
 	}
 	prep.dataBlobs = blobs
@@ -161,7 +160,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			prep.external = append(prep.external, path)
 		}
 	}
-	files, err := p.fetchInputs(ctx, prep.inputs, p.log.With("job", j.ID))
+	files, err := p.fetchInputs(ctx, prep.inputs, j)
 	if err != nil {
 		return err
 	}
@@ -183,7 +182,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 
 // fetchInputs puts the inputs into the store and returns their paths. The caller releases them, unless
 // there is an error.
-func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, log *slog.Logger) ([]string, error) {
+func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j *Job) ([]string, error) {
 	files := make([]string, 0, len(inputs))
 	for i, in := range inputs {
 		var target string
@@ -194,7 +193,7 @@ func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, lo
 			if err == nil || try == fetchTries || !isTransient(err) {
 				break
 			}
-			log.Warn("cannot fetch an input; trying again", "input", in.GetPath(), "error", err)
+			p.log.Warn("cannot fetch an input; trying again", "job", j.ID, "input", in.GetPath(), "error", err)
 			select {
 			case <-time.After(pause):
 				err = nil
@@ -248,7 +247,7 @@ func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
 }
 
 // prepareGroups prepares the node groups of a multi-node job.
-func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, identity string) error {
+func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, env *workerEnv) error {
 	for i, g := range j.Spec.GetMultiNode().GetGroups() {
 		spec := multinode.GroupSpec(j.Spec, g)
 		prep := *whole
@@ -257,7 +256,7 @@ func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, i
 		prep.limits = limitsOf(spec)
 		err := prep.parseCommand(spec)
 		if err == nil {
-			err = prep.buildBaseEnv(j, spec, p.cfg, identity)
+			err = prep.buildBaseEnv(j, spec, env)
 		}
 		if err == nil {
 			err = p.prepareScript(ctx, spec, &prep)

@@ -76,6 +76,9 @@ type Processes struct {
 	fused         fusedRuns
 	nextSlot      atomic.Int64 // number of the next new slot
 
+	// The variables of the runner's tasks, and of the supervisor's.
+	localEnv, supervisedEnv *workerEnv
+
 	// Found by Open, until TakeAdoption.
 	adopted []*Adopted
 	acks    []supervisor.ExitAck
@@ -125,6 +128,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	if err := p.identity.markRunning(p.log); err != nil {
 		return nil, err
 	}
+	p.localEnv, p.supervisedEnv = newWorkerEnv(p.cfg, p.identity.local()), newWorkerEnv(p.cfg, p.identity.supervised())
 	stop, err := p.startRunner()
 	if err != nil {
 		return nil, errors.Join(err, p.identity.markStopped())
@@ -369,14 +373,14 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 }
 
 func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
-	identity := p.identity.local()
+	env := p.localEnv
 	if j.Supervised = p.useSupervisor(j); j.Supervised {
 		if err := p.saveSpec(j); err != nil {
 			return nil, err
 		}
-		identity = p.identity.supervised()
+		env = p.supervisedEnv
 	}
-	return p.preparer.prepareJob(p.ctx, j, identity)
+	return p.preparer.prepareJob(p.ctx, j, env)
 }
 
 // maxRecordedSpec is the size in bytes up to which a spec goes into the record of a task.
@@ -439,24 +443,23 @@ func (p *Processes) useSupervisor(j *Job) bool {
 	return true
 }
 
-// Forget releases, in the background, what only the job's tasks needed. prep is nil if the job is not
-// prepared yet. It may be called under the agent's lock.
-func (p *Processes) Forget(j *Job, prep *Prepared) {
-	inputs := j.Spec.GetInputs()
-	if prep == nil || prep.err != nil {
-		inputs = nil
-	} else {
-		inputs = slices.Concat(inputs, prep.scripts(), prep.dataBlobs)
-	}
+// Forget releases, in the background, what only the tasks of the jobs needed. A job that is not prepared yet
+// has nil. It may be called under the agent's lock.
+func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 	p.wg.Go(func() {
-		if err := errors.Join(p.stage.Release(inputs), prep.removeObjects()); err != nil {
-			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
+		for j, prep := range jobs {
+			if prep != nil && prep.err == nil {
+				inputs := slices.Concat(j.Spec.GetInputs(), prep.scripts(), prep.dataBlobs)
+				if err := errors.Join(p.stage.Release(inputs), prep.removeObjects()); err != nil {
+					p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
+				}
+			}
+			if j.hasSpecFile.Load() {
+				p.specs.remove(j.Number)
+			}
+			p.fused.forget(j.Number)
+			p.Cleaner.Forget(j.Number, j.ID)
 		}
-		if j.hasSpecFile.Load() {
-			p.specs.remove(j.Number)
-		}
-		p.fused.forget(j.Number)
-		p.Cleaner.Forget(j.Number, j.ID)
 	})
 }
 

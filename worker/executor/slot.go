@@ -81,6 +81,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket) *Slot {
 		p: p, number: number, sock: sock,
 		out:       p.Output.Slot(number),
 		workdir:   workdir.NewSlot(p.work, number, &p.watcher, p.cfg.Agent.HasBacklog),
+		command:   commandBuilder{env: new(runner.EnvBuilder)},
 		limitURLs: limitURLs{proxy: p.proxy, version: p.cfg.Version, log: p.log},
 	}
 	if sock != nil && p.Supervisor != nil {
@@ -229,7 +230,8 @@ func (s *Slot) prepareForJob(t *Task) error {
 	s.closeReader()
 	s.prep = nil
 	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
-	s.command.prep, s.command.env = t.Prepared, runner.NewEnvBuilder(t.Prepared.baseEnv)
+	s.command.prep = t.Prepared
+	s.command.env.SetBase(t.Prepared.baseEnv)
 	s.point = sharding.Point{}
 	if t.Prepared.records != nil {
 		reader, err := t.Prepared.records.newReader(s.p.ctx)

@@ -5,6 +5,7 @@ package output
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/volley-batch/volley/sharding"
 )
@@ -92,8 +93,19 @@ type jobIndex struct {
 	// End, so jobs whose output nobody reads cost nothing.
 	entries []entry
 	sorted  int
-	// silent attempts by attempt number.
-	silent map[uint32]*sharding.Set
+	// silent is ordered by attempt. A map would be most of the memory of a job with one task.
+	silent []silentTasks
+}
+
+// silentTasks are the tasks of which one attempt has written nothing.
+type silentTasks struct {
+	attempt uint32
+	indexes sharding.Set
+}
+
+// findSilent returns the position of an attempt in silent, or where it belongs.
+func (j *jobIndex) findSilent(attempt uint32) (at int, found bool) {
+	return sort.Find(len(j.silent), func(i int) int { return cmp.Compare(attempt, j.silent[i].attempt) })
 }
 
 func (j *jobIndex) add(e entry) {
@@ -104,22 +116,18 @@ func (j *jobIndex) add(e entry) {
 }
 
 func (j *jobIndex) addSilent(attempt uint32, first, count uint64) {
-	if j.silent == nil {
-		j.silent = make(map[uint32]*sharding.Set)
+	at, found := j.findSilent(attempt)
+	if !found {
+		j.silent = slices.Insert(j.silent, at, silentTasks{attempt: attempt})
 	}
-	r := j.silent[attempt]
-	if r == nil {
-		r = &sharding.Set{}
-		j.silent[attempt] = r
-	}
-	r.AddRange(first, count)
+	j.silent[at].indexes.AddRange(first, count)
 }
 
 // recordCount is about how many records of the index file describe the job.
 func (j *jobIndex) recordCount() int {
 	n := len(j.entries)
-	for _, r := range j.silent {
-		n += r.Runs()
+	for i := range j.silent {
+		n += j.silent[i].indexes.Runs()
 	}
 	return n
 }
@@ -146,7 +154,7 @@ func (j *jobIndex) find(index uint64, attempt uint32) (e entry, silent, ok bool)
 	if at > 0 && j.entries[at-1].compare(&key) == 0 {
 		return j.entries[at-1], false, true
 	}
-	if r := j.silent[attempt]; r != nil && r.Contains(index) {
+	if at, found := j.findSilent(attempt); found && j.silent[at].indexes.Contains(index) {
 		return entry{}, true, true
 	}
 	return entry{}, false, false

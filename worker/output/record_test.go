@@ -140,3 +140,19 @@ func TestEntrySize(t *testing.T) {
 		t.Errorf("an attempt costs %d bytes; the package comment says 32", n)
 	}
 }
+
+func TestFindSilent(t *testing.T) {
+	t.Parallel()
+	var j jobIndex
+	for _, attempt := range []uint32{3, 1, 5, 3, 2} {
+		j.addSilent(attempt, 10*uint64(attempt), 2)
+	}
+	for attempt := range uint32(7) {
+		for index := range uint64(70) {
+			want := index/10 == uint64(attempt) && index%10 < 2 && slices.Contains([]uint32{1, 2, 3, 5}, attempt)
+			if _, silent, ok := j.find(index, attempt); silent != want || ok != want {
+				t.Errorf("attempt %d of task %d: silent %v, found %v", attempt, index, silent, ok)
+			}
+		}
+	}
+}

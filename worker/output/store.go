@@ -408,9 +408,9 @@ func (s *Store) compactIfWasteful() error {
 			for _, e := range j.entries {
 				put(&record{kind: kindOutput, job: id, entry: e})
 			}
-			for attempt, r := range j.silent {
-				for run := range r.Ranges() {
-					put(&record{kind: kindSilent, job: id, attempt: attempt, first: run.First, count: run.Count})
+			for _, silent := range j.silent {
+				for run := range silent.indexes.Ranges() {
+					put(&record{kind: kindSilent, job: id, attempt: silent.attempt, first: run.First, count: run.Count})
 				}
 			}
 		}

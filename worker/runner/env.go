@@ -9,7 +9,7 @@ import (
 
 // EnvBuilder builds the environments of the tasks of one job: the base is laid
 // out once, each task adds its own names in the same memory. Not safe for
-// concurrent use: one per slot.
+// concurrent use: one per slot. The zero value has an empty base.
 //
 //	b := NewEnvBuilder(base)
 //	for … {
@@ -20,6 +20,8 @@ import (
 type EnvBuilder struct {
 	env  []string
 	base int
+	// layout has the valid entries of the base, in their order.
+	layout []baseItem
 	// Where a name of the base sits, so that a task's value replaces it: with
 	// both present getenv finds the first, the shell the last.
 	pos map[string]int
@@ -32,24 +34,45 @@ type replaced struct {
 	item string
 }
 
-// NewEnvBuilder copies base. Of a name that occurs twice the last value holds;
-// entries without "=" are dropped.
+// baseItem says where an entry of the base went.
+type baseItem struct {
+	prefix string // "NAME="
+	at     int    // in env
+}
+
+// NewEnvBuilder returns a builder with that base, see SetBase.
 func NewEnvBuilder(base []string) *EnvBuilder {
-	b := &EnvBuilder{env: make([]string, 0, len(base)+32), pos: make(map[string]int, len(base))}
+	b := &EnvBuilder{}
+	b.SetBase(base)
+	return b
+}
+
+// SetBase copies base, in place of the last. Of a name that occurs twice the last value holds; entries
+// without "=" are dropped. It allocates nothing if the names are those of the last base, as they mostly are
+// from one job to the next.
+func (b *EnvBuilder) SetBase(base []string) {
+	b.Reset()
+	hasName := func(item string, last baseItem) bool { return strings.HasPrefix(item, last.prefix) }
+	if len(base) > 0 && slices.EqualFunc(base, b.layout, hasName) {
+		for i, item := range base {
+			b.env[b.layout[i].at] = item
+		}
+		return
+	}
+	b.env, b.layout, b.pos = make([]string, 0, len(base)+32), b.layout[:0], make(map[string]int, len(base))
 	for _, item := range base {
 		name, _, ok := strings.Cut(item, "=")
 		if !ok || name == "" {
 			continue
 		}
-		if at, ok := b.pos[name]; ok {
-			b.env[at] = item
-			continue
+		at, ok := b.pos[name]
+		if !ok {
+			at = len(b.env)
+			b.pos[name], b.env = at, append(b.env, "")
 		}
-		b.pos[name] = len(b.env)
-		b.env = append(b.env, item)
+		b.env[at], b.layout = item, append(b.layout, baseItem{item[:len(name)+1], at})
 	}
 	b.base = len(b.env)
-	return b
 }
 
 // Reset drops what the last task added.

@@ -103,3 +103,26 @@ func TestEnvBuilder(t *testing.T) {
 		t.Errorf("%v allocations per task", n)
 	}
 }
+
+// TestEnvBuilderChangesItsBase is not parallel: it counts allocations.
+func TestEnvBuilderChangesItsBase(t *testing.T) {
+	var b EnvBuilder
+	for _, c := range []struct{ base, want []string }{
+		{[]string{"A=1", "B=1", "A=2"}, []string{"A=2", "B=task's"}},
+		{[]string{"A=3", "B=3", "A=4"}, []string{"A=4", "B=task's"}},
+		{[]string{"A=5", "BB=5", "A=6"}, []string{"A=6", "BB=5", "B=task's"}},
+		{[]string{"A=7", "garbage", "A=8"}, []string{"A=8", "B=task's"}},
+		{[]string{"A=9", "A=10"}, []string{"A=10", "B=task's"}},
+		{nil, []string{"B=task's"}},
+	} {
+		b.SetBase(c.base)
+		b.Set("B", "task's")
+		if diff := cmp.Diff(c.want, b.Env()); diff != "" {
+			t.Errorf("base %q (-want +got):\n%s", c.base, diff)
+		}
+	}
+	jobs := [][]string{{"PATH=/bin", "VOLLEY_JOB_ID=1"}, {"PATH=/bin", "VOLLEY_JOB_ID=22"}}
+	if n := testing.AllocsPerRun(100, func() { b.SetBase(jobs[0]); b.SetBase(jobs[1]) }); n > 0 {
+		t.Errorf("%v allocations for two jobs", n)
+	}
+}

@@ -106,9 +106,9 @@ func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, err
 	if size != 1 {
 		return s.makeIn(parent, name)
 	}
-	if dir := filepath.Join(parent, name); s.spare.file != nil && s.spare.at == filepath.Join(s.parent, name) && s.jobDir.rename(s.parent, parent) {
-		s.parent, s.spare.at = parent, dir
-		return dir, nil
+	if s.spare.file != nil && s.spare.at == s.parent+"/"+name && s.jobDir.rename(s.parent, parent) {
+		s.parent, s.spare.at = parent, parent+"/"+name
+		return s.spare.at, nil
 	}
 	hasBacklog := canRename && s.hasBacklog()
 	lock := jobDirLock(parent)
