@@ -19,6 +19,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/waittest"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -43,6 +44,11 @@ func leave(t *testing.T, h *identity) int {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// During its execve a process shows no environment.
+	waittest.Until(t, "sleep runs", func() bool {
+		line, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
+		return bytes.HasPrefix(line, []byte("sleep")) && livesAsTask(pid)
+	})
 	return pid
 }
 
