@@ -50,6 +50,17 @@ type block struct {
 	runs []Run
 }
 
+// blocksOfRun returns the blocks of a set with one run, in one allocation. Each job with one task goes
+// through a dozen such sets.
+func blocksOfRun(r Run) []block {
+	both := &struct {
+		blocks [1]block
+		runs   [1]Run
+	}{runs: [1]Run{r}}
+	both.blocks[0] = block{r.First, both.runs[:]}
+	return both.blocks[:]
+}
+
 // runPos addresses a run. The position after the last run is (len(blocks), 0).
 type runPos struct{ b, i int }
 
@@ -175,10 +186,12 @@ func (s *Set) splice(from, to runPos, repl [2]Run, n int) {
 		}
 	}
 	if len(s.blocks) == 0 {
-		if n > 0 {
+		if n == 1 && cap(s.blocks) == 0 {
+			s.blocks = blocksOfRun(repl[0])
+		} else if n > 0 {
 			s.blocks = append(s.blocks, block{repl[0].First, slices.Clone(repl[:n])})
-			s.runs += n
 		}
+		s.runs += n
 		return
 	}
 	if from.b == to.b {
@@ -261,8 +274,11 @@ func (s *Set) appendRun(r Run) {
 			return
 		}
 	}
+	if s.runs++; k < 0 {
+		s.blocks = blocksOfRun(r)
+		return
+	}
 	s.blocks = append(s.blocks, block{r.First, []Run{r}})
-	s.runs++
 }
 
 // Contains reports whether i is in the set. It does not allocate.
@@ -504,12 +520,17 @@ func (s *Set) Intersect(o *Set) {
 }
 
 // Clone is a copy that shares nothing with s.
-func (s *Set) Clone() *Set {
-	c := &Set{blocks: slices.Clone(s.blocks), n: s.n, runs: s.runs}
-	for i := range c.blocks {
-		c.blocks[i].runs = slices.Clone(c.blocks[i].runs)
+func (s *Set) Clone() *Set { return &Set{blocks: s.cloneBlocks(), n: s.n, runs: s.runs} }
+
+func (s *Set) cloneBlocks() []block {
+	if s.runs == 1 {
+		return blocksOfRun(s.blocks[0].runs[0])
 	}
-	return c
+	blocks := slices.Clone(s.blocks)
+	for i := range blocks {
+		blocks[i].runs = slices.Clone(blocks[i].runs)
+	}
+	return blocks
 }
 
 // Equal reports whether both sets hold the same indexes.

@@ -352,6 +352,15 @@ func TestSetAllocs(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { s.PopFront(3) }); n != 1 {
 		t.Errorf("PopFront on one run: %v allocations, want the result's alone", n)
 	}
+	var one Set
+	for name, f := range map[string]func(){
+		"Add":   func() { one.Add(7) },
+		"Union": func() { one.Union(s) },
+	} {
+		if n := testing.AllocsPerRun(100, func() { one.Reset(); f() }); n != 1 {
+			t.Errorf("%s of one run to an empty set: %v allocations, want 1", name, n)
+		}
+	}
 }
 
 func FuzzSetUnmarshal(f *testing.F) {

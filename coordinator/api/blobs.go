@@ -169,6 +169,9 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 // hiddenFromSubmit is blobGuard.hiddenBlobs for the blobs of a job, which the caller may have uploaded to an earlier
 // leader. It gives up at the first that is hidden, since that one refuses the job.
 func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (map[string]bool, error) {
+	if len(digests) == 0 {
+		return nil, nil //nolint:nilnil // none is hidden
+	}
 	hidden, err := s.guard.hiddenBlobs(ctx, s.engine, digests...)
 	who := rightsOf(ctx)
 	for _, d := range digests {

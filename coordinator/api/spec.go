@@ -353,6 +353,9 @@ func checkResources(field string, r *volleyv1.Resources, array bool) error {
 		{"gpu", r.GetGpu(), maxGPU},
 		{"gpu_request.memory_bytes", r.GetGpuRequest().GetMemoryBytes(), math.MaxInt64},
 	} {
+		if f.value == 0 {
+			continue // without making the field's name
+		}
 		if err := checkRange(field+"."+f.name, f.value, f.max); err != nil {
 			return err
 		}

@@ -119,11 +119,7 @@ func (b backlogClaims) topUp() {
 	for _, num := range r.dirty {
 		w := r.s.Worker(num)
 		done = done[:0]
-		for _, id := range w.Leases() {
-			l := r.s.Lease(id)
-			if l.Queued() {
-				continue // see prefetcher
-			}
+		for l := range r.s.UnqueuedLeases(w) { // for the others see prefetcher
 			if c := r.s.Job(l.Job).WaitingIn(); c != nil && c.Key.MultiNode == "" && !slices.Contains(done, c) {
 				done = append(done, c)
 				r.grantOn(c, w)
@@ -158,9 +154,8 @@ func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 	backlog := r.backlogTime()
 	// Use is counted up to the last entry only, and a task that turns out long makes none.
 	uncountedMS := r.p.preemptor.now(r.s) - r.s.Now()
-	for _, id := range w.Leases() {
-		l := r.s.Lease(id)
-		if len(l.Numbers) > 0 || l.Queued() || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
+	for l := range r.s.UnqueuedLeases(w) {
+		if len(l.Numbers) > 0 || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
 			continue
 		}
 		j, room := r.s.Job(l.Job), w.EmptyRoom()
@@ -177,7 +172,7 @@ func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 			continue // for so few tasks the kept worker is enough
 		}
 		if set := l.Unstarted(l.Remaining() - l.Slots() - l.AskedBack()); !set.Empty() {
-			r.emit(&journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: id, Runs: set.AppendPacked(nil)}}})
+			r.emit(&journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: l.ID, Runs: set.AppendPacked(nil)}}})
 			r.decisions++
 		}
 	}

@@ -164,8 +164,8 @@ func (pf *prefetcher) isReserved(w *state.Worker) bool {
 // topUp fills the queues of a worker's slots, class by class and pool by pool.
 func (pf *prefetcher) topUp(w *state.Worker) {
 	var holders []*state.Lease
-	for _, id := range w.Leases() {
-		if l := pf.s.Lease(id); !l.Queued() && id > pf.overdue && pf.s.Job(l.Job).MayShareSlot() {
+	for l := range pf.s.UnqueuedLeases(w) {
+		if l.ID > pf.overdue && pf.s.Job(l.Job).MayShareSlot() {
 			holders = append(holders, l)
 		}
 	}

@@ -100,6 +100,19 @@ func TestQueuesCoverTheTarget(t *testing.T) {
 	}
 }
 
+func TestUnqueuedLeases(t *testing.T) {
+	t.Parallel()
+	c := newShortJobs(t, 40, time.Millisecond)
+	// One slot gets ahead, so that leases of the other are queued between the two holders.
+	for range 4 {
+		holders := c.leases("a", false)
+		if got := slices.Collect(c.st.UnqueuedLeases(c.st.WorkerByNode("a"))); len(got) != 2 || !slices.Equal(got, holders) {
+			t.Fatalf("got %v, want %v", got, holders)
+		}
+		c.finish("a", holders[1].ID, 0, 1, time.Millisecond)
+	}
+}
+
 func TestQueuedJobsTakeNothing(t *testing.T) {
 	t.Parallel()
 	c := newShortJobs(t, 40, time.Millisecond)

@@ -107,3 +107,50 @@ func TestApplyAllocs(t *testing.T) {
 		}
 	}
 }
+
+// TestSeparateJobAllocs follows jobs with one task from the submit to the end. Not parallel: it counts
+// allocations.
+func TestSeparateJobAllocs(t *testing.T) {
+	r := newReporter(t, 1, 1)
+	r.apply()
+	job, spec := uint64(1), &volleyv1.JobSpec{Name: "j"}
+	submit := &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Tally: true, Spec: spec}}}
+	grant := &journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "n", Attempt: 1, Parallel: 1, Runs: []uint64{0, 1}}}}
+	got := testing.AllocsPerRun(200, func() {
+		job++
+		grant.GetGrant().Job, r.lr.LeaseId, r.next = job, job, 0
+		for _, e := range []*journalv1.Entry{submit, grant} {
+			if _, _, err := r.s.Apply(e); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.apply()
+	})
+	if j := r.s.Job(job); !j.allSucceeded() || got > 48 {
+		t.Errorf("the last job is %v, and each allocates %v times, want at most 48", j.State(), got)
+	}
+}
+
+// TestNewJobsShareNoProgress: a job that keeps the progress that it began with must not pass it on.
+func TestNewJobsShareNoProgress(t *testing.T) {
+	t.Parallel()
+	s := New()
+	submit := func(depends ...*journalv1.Depend) *Job {
+		t.Helper()
+		op := &journalv1.Submit{Size: 1, Tally: true, Spec: &volleyv1.JobSpec{Name: "j"}, DependsOn: depends}
+		r, _, err := s.Apply(&journalv1.Entry{TimeMs: 1, Op: &journalv1.Entry_Submit{Submit: op}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s.Job(r.Job)
+	}
+	first := submit()
+	if _, _, err := s.Apply(&journalv1.Entry{TimeMs: 1, Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: first.ID}}}); err != nil {
+		t.Fatal(err)
+	}
+	failed := submit(&journalv1.Depend{Job: first.ID, Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE})
+	next := submit()
+	if failed.Counts().GetFailed() != 1 || next.Counts().GetFailed() != 0 || next.Ready() != 1 {
+		t.Errorf("the job that fails at once has %v, the next %v", failed.Counts(), next.Counts())
+	}
+}

@@ -86,12 +86,12 @@ type Best struct {
 }
 
 // newJob returns the job of a submit that checkSubmit has accepted. None of its tasks is ready yet.
-func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
+func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProgress) *Job {
 	spec := op.GetSpec()
 	j := &Job{
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
 		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
-		ready: new(sharding.Set), jobProgress: newJobProgress(op.GetTally()),
+		ready: new(sharding.Set), jobProgress: progress,
 		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 	}
 	if m := spec.GetMultiNode(); m != nil {
@@ -423,6 +423,11 @@ func (j *Job) outcomes() (done, failed *sharding.Set) {
 		}
 	}
 	return done, failed
+}
+
+// mayHaveEndedTasks is false only if endedTasks is empty.
+func (j *Job) mayHaveEndedTasks() bool {
+	return len(j.chunks) > 0 || !j.cancelled.Empty() || !j.depFailed.Empty()
 }
 
 // endedTasks returns the tasks that have succeeded or failed.

@@ -83,7 +83,7 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	if err := lc.quotas.checkJobs(op.GetUser(), op.GetSpec()); err != nil {
 		return Result{}, err
 	}
-	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now)
+	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, lc.jobs.progressOfNewJob(op.GetTally()))
 	lc.jobs.nextID++
 	for _, r := range op.GetReuse() {
 		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())

@@ -24,6 +24,8 @@ type jobTable struct {
 	changing []*Job
 	// changed has their numbers once it is applied, and those of the jobs that it has removed.
 	changed []uint64
+	// unusedProgress is blank between entries; nil: there is none. See progressOfNewJob.
+	unusedProgress *jobProgress
 }
 
 func newJobTable() jobTable {
@@ -75,7 +77,9 @@ func (t *jobTable) finishChanges() {
 		t.index.endChange(j, j.indexedState)
 		j.indexedState, j.changing = j.State(), false
 		j.eventState = uint8(j.indexedState)
-		j.shareBlankParts()
+		if j.shareBlankParts(); j.jobProgress == t.unusedProgress {
+			t.unusedProgress = nil
+		}
 		t.changed = append(t.changed, j.ID)
 	}
 	for _, j := range t.changing {
@@ -87,6 +91,18 @@ func (t *jobTable) finishChanges() {
 	if t.changing = t.changing[:0]; cap(t.changing) > 4096 {
 		t.changing = nil // after a snapshot it had all jobs
 	}
+}
+
+// progressOfNewJob returns a blank progress for the job of a submit. Most jobs exchange theirs for the shared
+// one at the end of that entry, so the next gets the same.
+func (t *jobTable) progressOfNewJob(countInterruptions bool) *jobProgress {
+	if !countInterruptions {
+		return newJobProgress(false)
+	}
+	if t.unusedProgress == nil {
+		t.unusedProgress = newJobProgress(true)
+	}
+	return t.unusedProgress
 }
 
 // add inserts a job whose number is larger than all others. It shares with its user's previous job

@@ -112,7 +112,9 @@ func (t *leaseTable) isLeased(j *Job, i uint64) bool {
 // unstarted returns the tasks that are neither leased nor ended.
 func (t *leaseTable) unstarted(j *Job) *sharding.Set {
 	rest := sharding.NewSet(sharding.Run{First: 0, Count: j.Size})
-	rest.Subtract(j.endedTasks())
+	if j.mayHaveEndedTasks() {
+		rest.Subtract(j.endedTasks())
+	}
 	for id := range j.leases.all() {
 		rest.Subtract(t.byID[id].remaining)
 	}

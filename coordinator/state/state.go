@@ -324,10 +324,10 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if set.Empty() || op.GetParallel() == 0 {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %d indexes, parallel %d", op.GetJob(), op.GetNodeId(), ErrInvalid, set.Len(), op.GetParallel())
 	}
-	probe := set.Clone()
-	probe.Intersect(j.ready)
-	if probe.Len() != set.Len() {
-		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its %d indexes are ready", j.ID, ErrConflict, set.Len())
+	for r := range set.Ranges() {
+		if !j.ready.ContainsRange(r.First, r.Count) {
+			return Result{}, fmt.Errorf("grant of job %d: %w: not all of its %d indexes are ready", j.ID, ErrConflict, set.Len())
+		}
 	}
 	if j.mayShare(set).Len() != set.Len() {
 		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its indexes may share a device", j.ID, ErrConflict)
@@ -335,9 +335,10 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	l := s.leases.byID[op.GetLeaseId()]
 	switch {
 	case op.GetLeaseId() == 0:
+		sets := new([3]sharding.Set) // one allocation
 		l = &Lease{
 			ID: s.leases.nextID, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), pool: pool, need: j.Shape, devices: op.GetDevices(),
-			remaining: new(sharding.Set), running: new(sharding.Set), returnRequested: new(sharding.Set),
+			remaining: &sets[0], running: &sets[1], returnRequested: &sets[2],
 		}
 	case l == nil || l.Worker != w.Num || l.pool != pool || !j.MayExtend(l) || op.GetAttempt() != 1:
 		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be extended", op.GetLeaseId(), ErrConflict)
@@ -764,6 +765,25 @@ func (s *State) LastLease() uint64 { return s.leases.nextID - 1 }
 
 // SlotQueues of a worker, in no particular order. The list is valid until a lease of the worker ends.
 func (s *State) SlotQueues(w *Worker) []*SlotQueue { return s.leases.slotQueues[w.Num] }
+
+// UnqueuedLeases iterates over the leases of a worker that are not queued, by number. It stops after the last of
+// them, so the hundreds that are queued behind them cost nothing. No lease of the worker may end meanwhile.
+func (s *State) UnqueuedLeases(w *Worker) iter.Seq[*Lease] {
+	return func(yield func(*Lease) bool) {
+		ids := w.leases
+		left := len(ids)
+		for _, q := range s.SlotQueues(w) {
+			left -= len(q.Queued())
+		}
+		for ; left > 0; ids = ids[1:] {
+			if l := s.leases.byID[ids[0]]; !l.queued {
+				if left--; !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // WorkersWithSlotQueues lists the numbers of the workers that have SlotQueues, ascending.
 func (s *State) WorkersWithSlotQueues() []uint32 {

@@ -20,7 +20,8 @@ import (
 type taskRecords struct {
 	// chunks are keyed by index >> chunkBits, and exist only where a task has a record.
 	chunks map[uint64]*chunk
-	// reasons are the distinct texts that records refer to; [0] is empty. reasonIdx is their index.
+	// reasons are the distinct texts that records refer to; [0] is empty. reasonIdx is the index of those
+	// after the first fewReasons.
 	reasons   []reason
 	reasonIdx map[reason]uint16
 	// origins says where reused results come from, ascending. It does not change after the submit.
@@ -101,12 +102,19 @@ func (t *taskRecords) TaskDuration(i uint64) (us uint64, ok bool) {
 // must not grow the state without bound.
 const maxReasons = 4096
 
+// fewReasons is how many reasons are searched without an index.
+const fewReasons = 4
+
 func (t *taskRecords) internReason(status, detail string) uint16 {
 	r := reason{status, detail}
 	// Nearly all attempts end for one of a job's first reasons. Hashing theirs was a fifth of the
 	// cost of a result.
-	if i := slices.Index(t.reasons[:min(len(t.reasons), 4)], r); i >= 0 {
+	if i := slices.Index(t.reasons[:min(len(t.reasons), fewReasons)], r); i >= 0 {
 		return uint16(i)
+	}
+	if len(t.reasons) < fewReasons {
+		t.reasons = append(t.reasons, r)
+		return uint16(len(t.reasons) - 1)
 	}
 	if t.reasonIdx == nil {
 		t.reasonIdx = make(map[reason]uint16)
