@@ -91,9 +91,7 @@ func openSupervisor(cfg *Config, id *identity, box *taskSandbox) (*supervisor.Ke
 // another sandbox or version is ended. onDemand says that the next one is launched only for a job that
 // needs it.
 func attachSupervisor(config supervisor.Config, onDemand bool, box *taskSandbox, log *slog.Logger) (*supervisor.Client, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), supervisor.LaunchTimeout)
-	defer cancel()
-	c, err := supervisor.Attach(ctx, config.Dir)
+	c, err := supervisor.Attach(context.Background(), config.Dir)
 	switch {
 	case errors.Is(err, supervisor.ErrNotRunning) && onDemand:
 		return nil, nil //nolint:nilnil // there is none
@@ -107,7 +105,7 @@ func attachSupervisor(config supervisor.Config, onDemand bool, box *taskSandbox,
 	otherSandbox := box.optionsDiffer(config.Dir)
 	if len(c.Tasks()) == 0 && (otherSandbox || c.IsOutdated(config.Program)) {
 		log.Info("ending the idle supervisor of an earlier process: its sandbox or program differs", "version", c.Program())
-		if err := c.Shutdown(ctx); err != nil {
+		if err := shutDownSupervisor(c); err != nil {
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 		return nil, box.saveOptions(config.Dir)
@@ -125,9 +123,7 @@ func endSupervisor(dir string, log *slog.Logger) error {
 	if _, err := os.Stat(dir); err != nil {
 		return nil //nolint:nilerr // there is none
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), supervisor.LaunchTimeout)
-	defer cancel()
-	c, err := supervisor.Attach(ctx, dir)
+	c, err := supervisor.Attach(context.Background(), dir)
 	if errors.Is(err, supervisor.ErrNotRunning) {
 		return nil
 	}
@@ -135,5 +131,11 @@ func endSupervisor(dir string, log *slog.Logger) error {
 		return fmt.Errorf("worker: %w", err)
 	}
 	log.Warn("ending the supervisor of an earlier process and its tasks: this one runs them itself", "tasks", len(c.Tasks()))
+	return shutDownSupervisor(c)
+}
+
+func shutDownSupervisor(c *supervisor.Client) error {
+	ctx, cancel := context.WithTimeout(context.Background(), supervisor.ExitTimeout)
+	defer cancel()
 	return c.Shutdown(ctx)
 }

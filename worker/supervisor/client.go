@@ -56,7 +56,8 @@ type Client struct {
 	closed     bool
 }
 
-// Attach connects to the supervisor of the directory. Tasks returns what it holds.
+// Attach connects to the supervisor of the directory. Tasks returns what it holds. It waits up to two
+// minutes for one that is slow to answer.
 func Attach(ctx context.Context, dir string) (*Client, error) {
 	return attach(ctx, dir, &hello{min: minVersion, max: maxVersion})
 }
@@ -96,15 +97,13 @@ func handshake(ctx context.Context, dir string, h *hello) (*net.UnixConn, *bufio
 		}
 		return nil, nil, nil, fmt.Errorf("supervisor in %s: %w", dir, err)
 	}
-	deadline := time.Now().Add(handshakeTimeout)
-	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
-		deadline = d
-	}
-	err = conn.SetDeadline(deadline)
-	if err == nil {
-		_, err = conn.Write(h.encode())
-	}
 	in := bufio.NewReader(conn)
+	if _, err = conn.Write(h.encode()); err == nil { // a few bytes into an empty socket never block
+		err = awaitAnswer(ctx, conn, in, func() bool { return isStopped(readPID(dir)) })
+	}
+	if err == nil {
+		err = conn.SetDeadline(time.Now().Add(helloPatience))
+	}
 	var answer frame
 	if err == nil {
 		answer, err = readFrame(in, new([]byte))
@@ -114,11 +113,8 @@ func handshake(ctx context.Context, dir string, h *hello) (*net.UnixConn, *bufio
 	}
 	if err != nil {
 		_ = conn.Close()
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 			err = ErrNotRunning // it has just ended
-		case errors.Is(err, os.ErrDeadlineExceeded):
-			err = fmt.Errorf("no answer; send it SIGCONT if it is stopped, otherwise kill it: %w", err)
 		}
 		return nil, nil, nil, fmt.Errorf("supervisor in %s%s: %w", dir, pidSuffix(dir), err)
 	}
@@ -160,14 +156,17 @@ func versionError(dir, why string, h *hello) error {
 
 // pidSuffix names the supervisor's process in an error; empty: it is not known.
 func pidSuffix(dir string) string {
-	b, err := os.ReadFile(filepath.Join(dir, pidName))
-	if err != nil {
-		return ""
-	}
-	if pid, err := strconv.Atoi(string(b)); err == nil {
+	if pid := readPID(dir); pid != 0 {
 		return fmt.Sprintf(" (process %d)", pid)
 	}
 	return ""
+}
+
+// readPID returns the supervisor's process ID; 0: it is not known.
+func readPID(dir string) int {
+	b, _ := os.ReadFile(filepath.Join(dir, pidName))
+	pid, _ := strconv.Atoi(string(b))
+	return pid
 }
 
 // watchConn waits for the end of the control connection, and then wakes all slots.
@@ -341,9 +340,7 @@ func (c *Client) WaitExited(ctx context.Context) {
 func (c *Client) OpenSlot(n int, wait uint64) (*SlotClient, error) {
 	version := c.welcome.GetVersion()
 	h := &hello{min: version, max: version, isSlot: true, generation: c.welcome.GetGeneration(), slot: uint64(n), waitSeq: wait}
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
-	defer cancel()
-	conn, in, _, err := handshake(ctx, c.dir, h)
+	conn, in, _, err := handshake(context.Background(), c.dir, h)
 	if err != nil {
 		return nil, err
 	}

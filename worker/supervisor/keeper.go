@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// LaunchTimeout bounds how long a supervisor may take to start or to end.
-	LaunchTimeout = 15 * time.Second
+	// ExitTimeout bounds how long a supervisor may take to end.
+	ExitTimeout = 15 * time.Second
 	// The backoff between tries to launch a supervisor doubles from minRelaunchPause to maxRelaunchPause.
 	minRelaunchPause = 20 * time.Millisecond
 	maxRelaunchPause = 5 * time.Second
@@ -123,8 +123,6 @@ func (k *Keeper) HasTasks() bool {
 }
 
 func (k *Keeper) launch(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, LaunchTimeout)
-	defer cancel()
 	c, err := Launch(ctx, k.cfg.Command, k.cfg.Config)
 	if err != nil {
 		return err
@@ -157,7 +155,7 @@ func (k *Keeper) relaunchLoop(ctx context.Context) {
 		if !k.replacing.Swap(false) {
 			k.cfg.Logger.Error("the supervisor has died, and the tasks with it: they are queued again", "pid", c.PID())
 			// Until it has exited its tasks are descendants of this process, which are not killed.
-			short, cancel := context.WithTimeout(ctx, LaunchTimeout)
+			short, cancel := context.WithTimeout(ctx, ExitTimeout)
 			c.WaitExited(short)
 			cancel()
 			k.cfg.KillLeftovers()
@@ -167,6 +165,9 @@ func (k *Keeper) relaunchLoop(ctx context.Context) {
 			err := k.launch(ctx)
 			if err == nil {
 				break
+			}
+			if ctx.Err() != nil {
+				return
 			}
 			k.cfg.Logger.Error("cannot launch a supervisor; no task starts", "error", err)
 			select {
@@ -209,7 +210,7 @@ func (k *Keeper) AwaitClient() (*Client, error) {
 func (k *Keeper) AwaitLeftoversKilled(c *Client) bool {
 	select {
 	case <-c.Done():
-	case <-time.After(LaunchTimeout):
+	case <-time.After(ExitTimeout):
 		return false
 	}
 	k.mu.Lock()
@@ -225,7 +226,7 @@ func (k *Keeper) AwaitLeftoversKilled(c *Client) bool {
 func (k *Keeper) Replace(ctx context.Context) error {
 	c := k.Client()
 	k.replacing.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, LaunchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ExitTimeout)
 	defer cancel()
 	err := c.Shutdown(ctx)
 	k.mu.Lock()
@@ -270,7 +271,7 @@ func (k *Keeper) Shutdown() error {
 	if !k.stop() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), LaunchTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), ExitTimeout)
 	defer cancel()
 	return k.Client().Shutdown(ctx)
 }

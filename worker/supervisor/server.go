@@ -59,7 +59,8 @@ const (
 	defaultOrphanTimeout = 2 * time.Minute
 	defaultCheckEvery    = time.Second
 	defaultIdleTimeout   = time.Minute
-	// handshakeTimeout bounds how long the two sides may take to say hello.
+	// handshakeTimeout is how long the two sides take at most to say hello, unless the machine is overloaded:
+	// see helloPatience.
 	handshakeTimeout = 10 * time.Second
 	// maxBesidePrograms is how many programs may run beside tasks at a time: each costs a thread.
 	maxBesidePrograms = 1024
@@ -229,11 +230,7 @@ func (s *server) shutdown() {
 func (s *server) serveConn(conn *net.UnixConn) {
 	defer func() { _ = conn.Close() }() // a slot keeps a copy of the descriptor
 	in := bufio.NewReader(conn)
-	var first frame
-	err := conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	if err == nil {
-		first, err = readFrame(in, new([]byte))
-	}
+	first, err := s.readFirstFrame(conn, in)
 	if err == nil && first.kind() == kindRunBeside {
 		s.serveBeside(conn, in, first)
 		return
@@ -252,6 +249,24 @@ func (s *server) serveConn(conn *net.UnixConn) {
 	default:
 		s.serveControl(conn, in, &h)
 	}
+}
+
+// readFirstFrame waits for helloPatience, or until the supervisor stops. If it gave up on an agent that is
+// only slow, that would take it for dead.
+func (s *server) readFirstFrame(conn *net.UnixConn, in *bufio.Reader) (frame, error) {
+	if err := conn.SetDeadline(time.Now().Add(helloPatience)); err != nil {
+		return nil, err
+	}
+	read := make(chan struct{})
+	defer close(read)
+	s.conns.Go(func() {
+		select {
+		case <-s.stop:
+			_ = conn.SetReadDeadline(time.Now())
+		case <-read:
+		}
+	})
+	return readFrame(in, new([]byte))
 }
 
 // notAttached is the reason of a refusal for an agent that is not the attached one. Agents compare
