@@ -290,6 +290,9 @@ func (d *drainer) startDrain(e drain) bool {
 		return o.num == e.num && !o.isHandover || o.key == e.key
 	}), e)
 	if best != kept {
+		if r.reserved.quick.has(kept.Num) { // classes may have passed it by, so the next plan must look at it
+			r.p.unfinished = append(r.p.unfinished, kept.Num)
+		}
 		r.releaseWorkerKeptFor(e.key)
 		r.reserved.kept.keep(best.Num, e.key)
 	}

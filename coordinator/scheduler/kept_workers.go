@@ -46,6 +46,11 @@ func (k keptWorkers) isClosed(num uint32) bool {
 	return false
 }
 
+// isClosedForAnother is isClosed, unless the worker is kept for this very class, as a quick worker may be before its turn.
+func (k keptWorkers) isClosedForAnother(num uint32, key state.ClassKey) bool {
+	return slices.ContainsFunc(k, func(o keptWorker) bool { return o.num == num && o.closed && o.key != key })
+}
+
 // spareTasks returns how many tasks of the shape the worker may get from a class that has its turn now. If it is
 // closed, they must leave the waiting task all that it needs of what they take: CPUs go on being used while
 // a task waits for a GPU.
@@ -84,9 +89,10 @@ func (k keptWorkers) candidateFor(key state.ClassKey) (num uint32) {
 	return num
 }
 
-// keep keeps the worker for the class, and closes it.
+// keep keeps the worker for the class, in place of any other, and closes it. A quick worker that is closed for the
+// class stays so: classes have passed it by in this Plan, and the next looks at it again only if it is listed.
 func (k *keptWorkers) keep(num uint32, key state.ClassKey) {
-	*k = append(slices.DeleteFunc(*k, func(o keptWorker) bool { return o.num == num || o.key == key }), keptWorker{num, key, true})
+	*k = append(slices.DeleteFunc(*k, func(o keptWorker) bool { return o.num == num || o.key == key && !o.closed }), keptWorker{num, key, true})
 }
 
 // keepAnother is keep for a class that goes on keeping the workers that it has.

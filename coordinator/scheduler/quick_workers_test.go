@@ -125,3 +125,32 @@ func TestWhoGetsAQuickWorker(t *testing.T) {
 		t.Errorf("the job that needs that node has %d slots, want 5", got)
 	}
 }
+
+// TestRoomOnQuickWorkerIsNotForgotten: room that others had to pass by stays listed as kept, also when the short
+// class has its own turn afterwards. Else no Plan would look at it again.
+func TestRoomOnQuickWorkerIsNotForgotten(t *testing.T) {
+	t.Parallel()
+	c := &timedCluster{newCluster(t, Options{}), map[uint64]time.Duration{}, map[uint64][]int64{}}
+	c.submit("ann", 100_000, 2, 2*time.Minute)
+	c.submit("bob", 100_000, 1, 11*time.Minute)
+	for _, node := range []string{"b", "c", "d", "e", "f"} {
+		c.node(node, 11)
+		c.run(time.Minute)
+	}
+	c.waitForNode("eve")
+	keptRoom := 0
+	for minute := range 200 {
+		c.run(time.Minute)
+		c.plan(false)
+		for _, num := range c.p.reservations.quick.nums {
+			if w := c.st.Worker(num); w.Free().CPUMilli > 0 && len(c.p.unfinished) == 0 {
+				if keptRoom++; !c.p.reservations.kept.has(num) {
+					t.Fatalf("minute %d: %s has room for bob, and is not kept", minute, w.NodeID())
+				}
+			}
+		}
+	}
+	if keptRoom == 0 {
+		t.Error("no quick worker had room left")
+	}
+}

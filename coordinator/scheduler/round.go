@@ -659,7 +659,7 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 func (r *round) keepWorker(c classNeeds) bool {
 	key := c.key
 	isFree := func(w *state.Worker) bool {
-		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil && !r.multiNodeWaits || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
+		return !r.reserved.kept.isClosedForAnother(w.Num, key) && (r.fair == nil && !r.multiNodeWaits || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
 	}
 	nearest := r.s.Worker(r.reserved.kept.candidateFor(key))
 	if nearest == nil || nearest.Status != state.NodeReady || !c.fitsOn(nearest) || !isFree(nearest) {
