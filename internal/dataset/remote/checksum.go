@@ -31,6 +31,9 @@ var checksums = map[string]func() hash.Hash{
 // verifyChecksum returns the body of an answer, which fails at its end if it has not the checksum that the
 // server has sent. ok is false if only the SDK knows the algorithm.
 func verifyChecksum(answer *http.Response) (body io.ReadCloser, ok bool) {
+	if r := answer.Request; r != nil && r.Header.Get("X-Amz-Checksum-Mode") == "" { // AWS_RESPONSE_CHECKSUM_VALIDATION has turned it off
+		return answer.Body, true
+	}
 	ok = true
 	for name, values := range answer.Header {
 		algorithm, isChecksum := strings.CutPrefix(name, "X-Amz-Checksum-")

@@ -168,6 +168,42 @@ func TestChecksums(t *testing.T) {
 	}
 }
 
+// TestChecksumOfResumedDownload: every answer for the whole object breaks off, the SDK's and the direct one.
+func TestChecksumOfResumedDownload(t *testing.T) {
+	for _, c := range []struct{ validation, rest, wantError string }{
+		{"when_supported", "456789", ""},
+		{"when_supported", "456780", "checksum did not match"},
+		{"when_required", "456780", ""},
+	} {
+		t.Run(c.validation+"/"+c.rest, func(t *testing.T) {
+			t.Setenv("AWS_RESPONSE_CHECKSUM_VALIDATION", c.validation)
+			f := startFake(t, func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("ETag", `"tag"`)
+				w.Header().Set("X-Amz-Checksum-Crc32", "poTHxg==")
+				if r.Header.Get("Range") == "" {
+					w.Header().Set("Content-Length", "10")
+					_, _ = io.WriteString(w, "0123")
+					return
+				}
+				w.Header().Set("Content-Range", "bytes 4-9/10")
+				w.WriteHeader(http.StatusPartialContent)
+				_, _ = io.WriteString(w, c.rest)
+			})
+			for range 2 {
+				var got strings.Builder
+				if err := Download(t.Context(), digits, &got); c.wantError != "" {
+					wantError(t, err, c.wantError)
+				} else if err != nil || got.String() != "0123"+c.rest {
+					t.Errorf("got %q, %v", got.String(), err)
+				}
+			}
+			if got := f.senders(); got != "SSdS" {
+				t.Errorf("the requests were %s", got)
+			}
+		})
+	}
+}
+
 // TestDirectRequestIsTheSDKs compares the two for the addresses of AWS. No request leaves the process.
 func TestDirectRequestIsTheSDKs(t *testing.T) {
 	for _, c := range []struct{ bucket, region, endpoint, want string }{

@@ -11,7 +11,9 @@ import (
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/volley-batch/volley/internal/objstore"
 )
@@ -30,10 +32,16 @@ func Download(ctx context.Context, o Object, w io.Writer) error {
 func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io.Writer) error {
 	buf := copyBuffers.Get().(*[128 << 10]byte)
 	defer copyBuffers.Put(buf)
+	var whole *checksumReader // of the first answer, since one with a range has no checksum
 	for resumes := 0; ; resumes++ {
 		body, err := getRange(ctx, c, o, offset, end)
 		if err != nil {
 			return err
+		}
+		if checked, ok := body.(*checksumReader); ok {
+			whole = checked
+		} else if whole != nil {
+			whole.ReadCloser, body = body, whole
 		}
 		var readErr, writeErr error
 		for readErr == nil && writeErr == nil {
@@ -121,6 +129,11 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 	case out.ContentLength != nil && *out.ContentLength != end-offset:
 		err = fmt.Errorf("the server sends %d bytes instead of %d: %w", *out.ContentLength, end-offset, ErrSize)
 	default:
+		if answer, ok := awsmiddleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response); ok && whole {
+			// The SDK checks it too, but only if the connection holds to the end.
+			answer.Body = out.Body
+			out.Body, _ = verifyChecksum(answer.Response)
+		}
 		return out.Body, nil
 	}
 	out.Body.Close()
