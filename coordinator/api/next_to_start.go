@@ -20,7 +20,7 @@ func findNextToStart(st *state.State, who caller, req *volleyv1.ListJobsRequest,
 	for _, worker := range st.WorkersWithSlotQueues() {
 		for _, q := range st.SlotQueues(st.Worker(worker)) {
 			for _, l := range q.Queued() {
-				if matches(l.Job) {
+				if st.Job(l.Job).Queued() && matches(l.Job) {
 					found = append(found, l.Job)
 				}
 			}

@@ -61,7 +61,11 @@
 // prefetcher queues Options.Target of the next ones behind each slot of the class, see state.SlotQueue. It
 // does so only while the class would get the slot again if it gave it up. Queued jobs are taken back when
 // someone else goes first, when a slot is idle for them, and when the job ahead has taken about five times
-// the target. Jobs with GPUs or limits, maps, and arrays are not queued.
+// the target. Jobs with GPUs or limits and maps are not queued.
+//
+// When an array of short tasks has no more to grant, the arrayPrefetcher fills the backlog of a slot with the next
+// arrays, and takes them back in the same cases. Those are the owner's next, or without quotas the only job of the
+// first in line, if that holds nothing. A worker with several slots gets only whole arrays in this way.
 //
 // # Order
 //

@@ -35,11 +35,17 @@ type program struct {
 	command [2]string
 }
 
+func programOf(j *state.Job) program {
+	p := program{shape: j.Shape, run: j.Spec.GetRun()}
+	copy(p.command[:], j.Spec.GetCommand())
+	return p
+}
+
 type watchedJob struct {
 	id        uint64
 	program   program
 	guessUS   uint64 // 0: there was no guess
-	fullPlans int    // since its first lease
+	fullPlans int    // since it has had a slot
 }
 
 // guessDuration is called before a grant for a job whose duration is not known. It returns how long its tasks
@@ -58,13 +64,32 @@ func (f *firstLeases) guessDuration(s *state.State, j *state.Job) uint64 {
 	if j.Leased() > 0 || len(f.watched) == maxWatchedJobs {
 		return 0
 	}
-	w := watchedJob{id: j.ID, program: program{shape: j.Shape, run: j.Spec.GetRun()}}
-	copy(w.program.command[:], j.Spec.GetCommand())
-	if run := f.byProgram[w.program]; run.jobs >= minShortJobs {
-		w.guessUS = max(run.meanUS, 1)
-	}
+	w := watchedJob{id: j.ID, program: programOf(j)}
+	w.guessUS = f.durationOf(w.program)
 	f.watched = append(f.watched, w)
 	return w.guessUS
+}
+
+// durationOf is how long the tasks of a program have lately taken, in microseconds; 0: too few were short.
+func (f *firstLeases) durationOf(p program) uint64 {
+	if run := f.byProgram[p]; run.jobs >= minShortJobs {
+		return max(run.meanUS, 1)
+	}
+	return 0
+}
+
+// expectedDuration is the measured duration of the job's tasks, or else that of its program; 0: unknown.
+func (f *firstLeases) expectedDuration(s *state.State, j *state.Job) uint64 {
+	if us := j.MeanDuration(); us > 0 || len(f.byProgram) == 0 || !mayGuessDuration(s, j) {
+		return us
+	}
+	return f.durationOf(programOf(j))
+}
+
+// watchQueued is called before a queued grant, and reports whether the job's duration is known or its guess will be
+// reviewed. It leaves a quarter of the watched jobs to those that get room.
+func (f *firstLeases) watchQueued(s *state.State, j *state.Job) bool {
+	return j.MeanDuration() > 0 || len(f.watched) < maxWatchedJobs*3/4 && f.guessDuration(s, j) > 0
 }
 
 // maxGuessedDuration is the longest task whose duration is guessed. Longer ones are mostly reported one by one anyway.
@@ -81,8 +106,10 @@ func mayGuessDuration(s *state.State, j *state.Job) bool {
 func (f *firstLeases) review(s *state.State, full bool, reportEvery, backlog time.Duration, emit Emit) {
 	patience := guessLastsPlans + int(2*reportEvery/FullPlanInterval)
 	if full {
-		for i := range f.watched {
-			f.watched[i].fullPlans++
+		for i, w := range f.watched {
+			if j := s.Job(w.id); j != nil && j.Slots() > 0 {
+				f.watched[i].fullPlans++
+			}
 		}
 	}
 	f.watched = slices.DeleteFunc(f.watched, func(w watchedJob) bool {
@@ -91,7 +118,7 @@ func (f *firstLeases) review(s *state.State, full bool, reportEvery, backlog tim
 			return true
 		}
 		switch us := j.MeanDuration(); {
-		case us == 0 && j.Terminal():
+		case us == 0 && j.Leased() == 0:
 			return true
 		case us == 0 && w.fullPlans < patience:
 			return false

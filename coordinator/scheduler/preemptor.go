@@ -322,7 +322,7 @@ func emitStops(vs *victimSearch, rooms []*journalv1.KeptRoom, emit Emit) {
 		l := v.lease
 		if q := l.SlotQueue(); q != nil {
 			for _, next := range slices.Backward(q.Queued()) { // they would get the slot
-				takeBackUnstarted(next, 1, emit)
+				takeBackUnstarted(next, next.Remaining(), emit)
 			}
 		}
 		if v.kind != unstartedTask {

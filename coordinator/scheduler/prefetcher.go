@@ -98,10 +98,10 @@ func (pf *prefetcher) takeBackFrom(w *state.Worker) {
 	pool := "" // lastJob is that of key in this pool, which the slots of a worker mostly share
 	for _, q := range pf.s.SlotQueues(w) {
 		queued := q.Queued()
-		if len(queued) == 0 {
+		j := pf.s.Job(q.Holder().Job)
+		if len(queued) == 0 || !j.MayShareSlot() {
 			continue
 		}
-		j := pf.s.Job(q.Holder().Job)
 		if pool != q.Holder().Pool() || key != j.Class() {
 			key, lastJob, pool = j.Class(), pf.lastJobInTurn(q.Holder(), w), q.Holder().Pool()
 		}
@@ -226,7 +226,8 @@ func (pf *prefetcher) mayBeQueued(j *state.Job, w *state.Worker) bool {
 }
 
 // lastJobInTurn returns the newest job of the holder's class that may get its slot next: waiting work of
-// other classes goes before later ones. It is 0 if such work goes before all.
+// other classes goes before later ones. It is 0 if such work goes before all. For a queued lease it answers as
+// if that were the holder.
 func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64 {
 	s, j := pf.s, pf.s.Job(holder.Job)
 	key := j.Class()
@@ -237,6 +238,9 @@ func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64
 	// As if the owner had given the slot up a target ago. Otherwise owners who are level would take it from each
 	// other after every job.
 	standing := owner.StandingWithout(state.CPUUse, state.TaskAmount(key.Shape, w), pf.target.Milliseconds())
+	if holder.Queued() && holder.SlotQueue().Holder().Account() != owner {
+		standing = owner.Standing(state.CPUUse)
+	}
 	for _, line := range s.Lines() {
 		if line.Tier >= tier && pf.hasClaimIn(line, holder, standing, line.Tier > tier || line.Kind != state.CPUUse) {
 			return 0

@@ -146,6 +146,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
 	p.prefetcher.plan(s, r.dirty, all, r.backlogTime(), emit)
+	prefetchArrays(r)
 	p.preemptor.preempt(r)
 	// The grants above marked workers as dirty, but those only lost room.
 	s.TakeDirtyWorkers()

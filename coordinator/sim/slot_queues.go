@@ -10,14 +10,15 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// slotQueues submits bursts of short separate jobs, which the coordinator queues for the slots of workers,
+// slotQueues submits bursts of short separate jobs or small arrays, which the coordinator queues for the slots of workers,
 // and checks how workers run them.
 type slotQueues struct{ s *sim }
 
 // hasBursts reports whether the run has bursts. It draws no random number, so that other seeds keep their meaning.
 func (q slotQueues) hasBursts() bool { return q.s.opts.Seed%8 == 5 }
 
-// maybeSubmitBurst sometimes follows a submit with many of the same owner and queue, and one task each.
+// maybeSubmitBurst sometimes follows a submit with many of the same owner and queue, and one task each,
+// or in half of the runs a few.
 func (q slotQueues) maybeSubmitBurst(like *journalv1.Submit) {
 	s, c := q.s, q.s.client
 	const maxJobs = 70
@@ -27,6 +28,12 @@ func (q slotQueues) maybeSubmitBurst(like *journalv1.Submit) {
 	for range 30 + s.rng.IntN(20) {
 		op := &journalv1.Submit{Spec: proto.CloneOf(like.GetSpec()), User: like.GetUser(), Size: 1, Tally: true, IdempotencyKey: fmt.Sprintf("k%d", len(c.submits))}
 		op.Spec.Name, op.Spec.Priority, op.Spec.TimeoutMs = "burst", 3, 20
+		if s.opts.Seed%16 == 13 {
+			op.Size, op.Array, op.Spec.Concurrency, op.Spec.TimeoutMs = 3, true, 0, 2
+			if s.chance(0.5) {
+				op.User = op.IdempotencyKey
+			}
+		}
 		if s.chance(0.02) {
 			op.Spec.TimeoutMs = 2000 // holds up those behind it
 		}

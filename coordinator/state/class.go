@@ -23,6 +23,12 @@ type ClassKey struct {
 	MultiNode string
 }
 
+// SameDemand reports whether two classes differ at most in owner and priority.
+func (a ClassKey) SameDemand(b ClassKey) bool {
+	a.Owner, a.Priority = b.Owner, b.Priority
+	return a == b
+}
+
 func (a ClassKey) compare(b ClassKey) int {
 	if a.Priority != b.Priority || a.Owner != b.Owner { // most comparisons end here
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Owner.Compare(b.Owner))

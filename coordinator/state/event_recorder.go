@@ -66,8 +66,8 @@ func (er *eventRecorder) appendEvent(j *Job, tasks sharding.Run, from, to volley
 }
 
 // unstartedState is the state of the tasks of a lease that were not reported as started.
-func unstartedState(l *Lease) volleyv1.JobState {
-	if l.queued {
+func unstartedState(j *Job, l *Lease) volleyv1.JobState {
+	if l.queued && j.Size == 1 { // see Job.Queued
 		return stateRunnable
 	}
 	return stateStarting
@@ -75,7 +75,7 @@ func unstartedState(l *Lease) volleyv1.JobState {
 
 // tasksGranted records that ready tasks were added to a lease, or that a queued lease has got its slot.
 func (er *eventRecorder) tasksGranted(j *Job, l *Lease, tasks *sharding.Set) {
-	if l.queued {
+	if unstartedState(j, l) == stateRunnable {
 		return
 	}
 	for run := range tasks.Ranges() {
@@ -92,7 +92,7 @@ func (er *eventRecorder) taskStarted(j *Job, l *Lease, i uint64) {
 		}
 	}
 	one := sharding.Run{First: i, Count: 1}
-	if l.queued {
+	if unstartedState(j, l) == stateRunnable {
 		er.appendEvent(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
 	}
 	er.appendEvent(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
@@ -117,7 +117,7 @@ func (er *eventRecorder) attemptEnded(j *Job, l *Lease, i uint64, r *record, e *
 func (er *eventRecorder) beginEndingRun(j *Job, l *Lease, i uint64, how attemptEnding) {
 	first, one, from := len(er.events), sharding.Run{First: i, Count: 1}, stateRunning
 	if !how.reported {
-		if l.queued {
+		if unstartedState(j, l) == stateRunnable {
 			er.appendEvent(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
 		}
 		if how.ran {
@@ -143,7 +143,7 @@ func (er *eventRecorder) beginEndingRun(j *Job, l *Lease, i uint64, how attemptE
 
 // tasksReturned records that tasks have left a lease without having started.
 func (er *eventRecorder) tasksReturned(j *Job, l *Lease, tasks *sharding.Set, to volleyv1.JobState) {
-	from := unstartedState(l)
+	from := unstartedState(j, l)
 	if from == to {
 		return
 	}

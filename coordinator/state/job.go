@@ -236,15 +236,22 @@ func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 // Slots is how many tasks of the job may be running now by its leases.
 func (j *Job) Slots() uint64 { return j.slots }
 
-// MayShareSlot reports whether the job's lease may be in a SlotQueue: it is for one process, which needs
-// nothing but room to start.
-func (j *Job) MayShareSlot() bool {
-	return j.Size == 1 && j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil
+// MayShareSlot reports whether the job's lease may be in a SlotQueue of jobs with one task.
+func (j *Job) MayShareSlot() bool { return j.Size == 1 && j.needsOnlyRoom() }
+
+// MayQueueAsArray reports whether the job's leases may be in a SlotQueue of arrays.
+func (j *Job) MayQueueAsArray() bool {
+	return j.Size > 1 && j.Spec.GetConcurrency() == 0 && j.needsOnlyRoom()
+}
+
+// needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.
+func (j *Job) needsOnlyRoom() bool {
+	return j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil
 }
 
 // Queued reports whether the job's only task waits on a worker for the slot of another job. Users see it
-// as RUNNABLE: it has no room yet, and may still go elsewhere.
-func (j *Job) Queued() bool { return j.leased > 0 && j.slots == 0 && j.running == 0 }
+// as RUNNABLE: it has no room yet, and may still go elsewhere. Queued tasks of an array are STARTING, like any backlog.
+func (j *Job) Queued() bool { return j.Size == 1 && j.leased > 0 && j.slots == 0 && j.running == 0 }
 
 // ConcurrencyLeft is how many more tasks the job's own concurrency allows.
 func (j *Job) ConcurrencyLeft() uint64 {
@@ -301,7 +308,7 @@ func (j *Job) FirstLease() uint64 {
 
 // MayExtend reports whether a grant may add first attempts to the lease.
 func (j *Job) MayExtend(l *Lease) bool {
-	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil
+	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil && !l.sharesSlot()
 }
 
 // WaitsForPermits reports whether granted tasks of the job wait for permits. Granting more would

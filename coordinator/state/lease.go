@@ -84,6 +84,10 @@ func (l *Lease) Queued() bool { return l.queued }
 // SlotQueue has the leases that share its slot; nil: none ever has.
 func (l *Lease) SlotQueue() *SlotQueue { return l.slotQueue }
 
+// sharesSlot reports whether other leases are in its SlotQueue. Then it gets no more tasks: the worker may
+// have passed the slot on already.
+func (l *Lease) sharesSlot() bool { return l.slotQueue != nil && len(l.slotQueue.leases) > 1 }
+
 // slotID is Grant.slot and SnapshotLease.slot.
 func (l *Lease) slotID() uint64 {
 	if l.slotQueue == nil {

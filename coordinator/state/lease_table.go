@@ -29,6 +29,7 @@ type leaseTable struct {
 	jobs     *jobTable
 	workers  *workerTable
 	accounts *accountTable
+	granted  *grantedJobs
 }
 
 // open adds a lease that has just been granted under the number nextID.
@@ -74,10 +75,11 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 func (t *leaseTable) passSlotOn(l *Lease) {
 	if next := t.slotQueues.leave(l); next != nil {
 		j := t.jobs.writable(next.Job)
-		if next.running.Empty() {
+		if j.Size == 1 && next.running.Empty() {
 			t.step.events.tasksGranted(j, next, next.remaining)
 		}
 		t.changed(j, next)
+		t.granted.update(j)
 		t.step.emit(JobEffect{Job: next.Job})
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // SlotQueue is the leases that use one slot of a worker, one after the other. The first has the slot. The
 // others are queued: they take no room, and count for no quota and no account. All are of jobs of one class
-// with one task each, so nothing of that changes when the slot is passed on.
+// with one task each, or all of arrays that ask for the same room. Only a holder may have more slots than this one.
 type SlotQueue struct {
 	// id names the slot to the worker. It is the number of a lease that had the slot.
 	id     uint64
@@ -105,7 +105,7 @@ func (t slotQueueTable) check(leases map[uint64]*Lease, jobs *jobTable) error {
 					return fmt.Errorf("lease %d is wrongly at position %d of slot %d", l.ID, n, q.id)
 				case n > 0 && q.leases[n-1].ID >= l.ID:
 					return fmt.Errorf("queue of slot %d is out of order at lease %d", q.id, l.ID)
-				case !j.MayShareSlot() || j.Class() != jobs.byID[q.Holder().Job].Class():
+				case !mayFollow(j, jobs.byID[q.Holder().Job]) || l.queued && l.Parallel != 1:
 					return fmt.Errorf("job %d cannot share slot %d with job %d", j.ID, q.id, q.Holder().Job)
 				}
 			}
@@ -121,6 +121,14 @@ func (t slotQueueTable) check(leases map[uint64]*Lease, jobs *jobTable) error {
 	return nil
 }
 
+// mayFollow reports whether a lease of the job may get the slot of a lease of another.
+func mayFollow(j, ahead *Job) bool {
+	if j.MayQueueAsArray() {
+		return ahead.MayQueueAsArray() && j.Class().SameDemand(ahead.Class())
+	}
+	return j.MayShareSlot() && ahead.MayShareSlot() && j.Class() == ahead.Class()
+}
+
 // checkQueuedGrant refuses a grant that cannot be queued behind the lease that it names, which may be nil.
 func checkQueuedGrant(j *Job, w *Worker, behind *Lease, jobs *jobTable, op *journalv1.Grant) error {
 	fail := func(why error, reason string) error {
@@ -128,7 +136,7 @@ func checkQueuedGrant(j *Job, w *Worker, behind *Lease, jobs *jobTable, op *jour
 	}
 	switch {
 	case op.GetLeaseId() != 0 || op.GetParallel() != 1 || len(op.GetDevices()) > 0:
-		return fail(ErrInvalid, "it must open a lease for one task without devices")
+		return fail(ErrInvalid, "it must open a lease for one slot without devices")
 	case behind == nil || behind.Worker != w.Num:
 		return fail(ErrConflict, "the worker has no such lease")
 	case behind.pool != PoolOfEntry(j, op.GetPool()):
@@ -136,7 +144,7 @@ func checkQueuedGrant(j *Job, w *Worker, behind *Lease, jobs *jobTable, op *jour
 	case !w.Hello.GetKnowsQueuedLeases():
 		return fail(ErrConflict, "the worker's program is too old")
 	}
-	if ahead := jobs.byID[behind.Job]; !j.MayShareSlot() || !ahead.MayShareSlot() || j.Class() != ahead.Class() {
+	if !mayFollow(j, jobs.byID[behind.Job]) {
 		return fail(ErrConflict, "the jobs cannot share a slot")
 	}
 	return nil

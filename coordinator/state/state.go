@@ -98,7 +98,7 @@ func New() *State {
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
 		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{}, slotQueues: slotQueueTable{},
-		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers,
+		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, granted: &s.lifecycle.granted,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
 	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, pools: &s.pools, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}

@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,10 +37,12 @@ type simulatedWorker struct {
 	jobs    map[uint64]*tally
 	core    *core.Core[*tally]
 	// running are the tasks that take time; a timer in place of processes ends them together.
-	running  []runningTask
-	stream   grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]
-	lastSent time.Time
-	leaving  bool
+	running []runningTask
+	// beforeReport is how many more tasks it runs before it reports: those of leases that wait for the slot.
+	beforeReport uint64
+	stream       grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]
+	lastSent     time.Time
+	leaving      bool
 }
 
 // runningTask is successive indexes of a lease that run.
@@ -187,9 +190,10 @@ func (w *simulatedWorker) startTasks() {
 	}
 	each, slots, room := w.fleet.run.cfg.TaskTime, uint64(w.fleet.run.cfg.Slots), w.core.Unstarted()
 	if each > 0 {
-		room = min(room, slots*uint64(max(w.core.ReportInterval()/each, 1)), max(room/2, slots), maxGrant)
+		room = min(room, cmp.Or(w.beforeReport, slots*uint64(max(w.core.ReportInterval()/each, 1))), max(room/2, slots), maxGrant)
 	}
-	for left := room; left > 0; {
+	left := room
+	for left > 0 && len(w.core.Ready()) > 0 {
 		r := runningTask{lease: w.core.Ready()[0], task: new(core.Task)}
 		w.core.Start(r.lease, r.task, left)
 		w.running = append(w.running, r)
@@ -197,15 +201,19 @@ func (w *simulatedWorker) startTasks() {
 	}
 	if each == 0 {
 		w.finishTasks()
+		w.startTasks()
 		return
 	}
-	time.AfterFunc(each*time.Duration((room+slots-1)/slots), func() {
+	w.beforeReport = left
+	time.AfterFunc(each*time.Duration((room-left+slots-1)/slots), func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.fleet.ctx.Err() == nil {
+			due := w.beforeReport == 0
 			w.finishTasks()
-			w.startTasks()
-			_ = w.report() // kept, and repeated in the next session
+			if w.startTasks(); due || len(w.running) == 0 {
+				_ = w.report() // kept, and repeated in the next session
+			}
 		}
 	})
 }

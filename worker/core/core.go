@@ -290,12 +290,11 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 	case added.Empty() && c.Lease(g.GetLeaseId()) == nil:
 		return nil, added, nil
 	}
-	isNew := c.Lease(g.GetLeaseId()) == nil
 	l := c.ensureLease(g.GetLeaseId())
-	if isNew && g.GetSlot() != 0 {
+	added.Subtract(&l.held)
+	if g.GetSlot() != 0 && l.slotQueue == nil && !added.Empty() { // it is new, or had run out before this top-up
 		c.queueForSlot(l, g.GetSlot())
 	}
-	added.Subtract(&l.held)
 	l.held.Union(added)
 	l.parallel = max(1, int(min(g.GetParallel(), 1<<30)))
 	if l.priority != g.GetPriority() {
@@ -312,13 +311,13 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 	return l, added, nil
 }
 
-// queueForSlot puts a new lease behind those that use the slot. If they have all ended, it has the slot at once.
+// queueForSlot puts a lease behind those that use the slot. If they have all ended, it has the slot at once.
 func (c *Core[T]) queueForSlot(l *Lease[T], slot uint64) {
 	q := c.slotQueues[slot]
 	if q == nil {
 		q = &slotQueue[T]{id: slot}
 		c.slotQueues[slot] = q
-		if first := c.Lease(slot); first != nil && first.isActive() && first.slotQueue == nil {
+		if first := c.Lease(slot); first != nil && first != l && first.isActive() && first.slotQueue == nil {
 			q.add(first)
 		}
 	}

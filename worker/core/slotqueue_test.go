@@ -98,3 +98,21 @@ func TestQueuedLeasesShareAReport(t *testing.T) {
 		t.Errorf("sent %v, want one report of 9 leases", sent)
 	}
 }
+
+// TestLateTopUpKeepsItsSlot: a lease that had run out when its top-up came is still ahead of the next one.
+func TestLateTopUpKeepsItsSlot(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t)
+	w.grant(1, 0, 0, 1)
+	w.queue(1, 2, 2)
+	w.runToEnd(1)
+	w.runToEnd(2)
+	if _, _, err := w.Grant(&volleyv1.Grant{LeaseId: 2, Attempt: 1, Parallel: 1, Runs: []uint64{1, 2}, Slot: 1}); err != nil {
+		t.Fatal(err)
+	}
+	w.queue(1, 3, 3)
+	w.runToEnd(2)
+	expect(t, "before its last task", []uint64{2}, w.readyIDs())
+	w.runToEnd(2)
+	expect(t, "after it", []uint64{3}, w.readyIDs())
+}

@@ -3127,9 +3127,9 @@ type Grant struct {
 	// Records of these tasks that are done already, and do not run again. Only
 	// `index` and `done` are set.
 	DoneRecords []*RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
-	// Not 0: the lease is new, has one task, and is queued for a slot that other
-	// leases use. The task starts when no task waits or runs under the lease with
-	// this number, nor under an earlier lease with the same `slot`.
+	// Not 0: the lease uses a slot together with other leases. Its tasks start when
+	// no task waits or runs under another lease with this number, nor under an
+	// earlier lease with the same `slot`.
 	Slot uint64 `protobuf:"varint,13,opt,name=slot,proto3" json:"slot,omitempty"`
 	// The pool that the lease runs in. Empty: the built-in pool "volley".
 	Pool          string `protobuf:"bytes,14,opt,name=pool,proto3" json:"pool,omitempty"`

@@ -2125,7 +2125,8 @@ type Grant struct {
 	// devices. Parallel is then 1.
 	Devices []uint32 `protobuf:"varint,7,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	// Not 0: the new lease takes no room. It is queued for the slot that this lease
-	// of the worker has or is queued for. Both jobs are of one class, with one task.
+	// of the worker has or is queued for. Both jobs are of one class, with one task,
+	// or arrays of one queue that ask for the same room. Parallel is then 1.
 	Behind uint64 `protobuf:"varint,8,opt,name=behind,proto3" json:"behind,omitempty"`
 	// The pool that a new lease is charged to. Empty: the one that the job's
 	// placement names, or else the built-in one.
