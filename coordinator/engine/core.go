@@ -179,7 +179,7 @@ type batch struct {
 	// replies are called after the effects are released, reads among them.
 	replies []func(error)
 	// copies are of the polled jobs that it changes.
-	copies     []jobCopy
+	copies []jobCopy
 	// By the Boot clock. firstReportAt is when its oldest report arrived; 0: it has none.
 	proposedAt, firstReportAt time.Duration
 }
