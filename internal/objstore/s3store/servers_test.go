@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -126,5 +127,28 @@ func TestListAmongForeignKeys(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		})
+	}
+}
+
+// TestListWithEmptyAnswer: an empty page would hide checkpoints, and the SDK takes it for the last one.
+func TestListWithEmptyAnswer(t *testing.T) {
+	t.Parallel()
+	var answered atomic.Bool
+	s := fake(t, func(http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if answered.Swap(true) {
+				fmt.Fprint(w, "<ListBucketResult><Contents><Key>some/prefix/a</Key></Contents></ListBucketResult>")
+			}
+		})
+	})
+	var got []string
+	for o, err := range s.List(t.Context(), "") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, o.Key)
+	}
+	if !slices.Equal(got, []string{"a"}) {
+		t.Errorf("the keys are %q", got)
 	}
 }
