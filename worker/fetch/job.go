@@ -227,7 +227,7 @@ func (j *Job) finishRemoval(f *file) {
 // ObjectError returns the cause of err if that concerns one object only, so that other records can be done,
 // and else nil.
 func ObjectError(err error) error {
-	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused} {
+	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused, remote.ErrServerFault, remote.ErrChecksum} {
 		if errors.Is(err, cause) {
 			return cause
 		}

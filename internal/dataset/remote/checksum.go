@@ -3,7 +3,10 @@
 package remote
 
 import (
+	"crypto/md5"  //nolint:gosec // the server chooses the algorithm
+	"crypto/sha1" //nolint:gosec // the same
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -16,6 +19,9 @@ import (
 	"sync"
 )
 
+// checksumMismatch begins the error of a checksumReader, and that of the SDK's reader.
+const checksumMismatch = "checksum did not match"
+
 // crc64NVME has the polynomial of CRC-64/NVME, with its bits reversed as package crc64 wants them.
 var crc64NVME = sync.OnceValue(func() *crc64.Table { return crc64.MakeTable(0x9a6c9329ac4bc9b5) })
 
@@ -25,11 +31,14 @@ var checksums = map[string]func() hash.Hash{
 	"Crc32":     func() hash.Hash { return crc32.NewIEEE() },
 	"Crc32c":    func() hash.Hash { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) },
 	"Crc64nvme": func() hash.Hash { return crc64.New(crc64NVME()) },
+	"Md5":       md5.New,
+	"Sha1":      sha1.New,
 	"Sha256":    sha256.New,
+	"Sha512":    sha512.New,
 }
 
 // verifyChecksum returns the body of an answer, which fails at its end if it has not the checksum that the
-// server has sent. ok is false if only the SDK knows the algorithm.
+// server has sent. ok is false if the algorithm is unknown, and left to the SDK.
 func verifyChecksum(answer *http.Response) (body io.ReadCloser, ok bool) {
 	if r := answer.Request; r != nil && r.Header.Get("X-Amz-Checksum-Mode") == "" { // AWS_RESPONSE_CHECKSUM_VALIDATION has turned it off
 		return answer.Body, true
@@ -60,7 +69,7 @@ func (r *checksumReader) Read(p []byte) (int, error) {
 	r.hash.Write(p[:n])
 	if errors.Is(err, io.EOF) {
 		if got := base64.StdEncoding.EncodeToString(r.hash.Sum(nil)); got != r.want {
-			return n, fmt.Errorf("checksum did not match: the server has sent %s, and the content has %s", r.want, got)
+			return n, fmt.Errorf("%s: the server has sent %s, and the content has %s", checksumMismatch, r.want, got)
 		}
 	}
 	return n, err

@@ -65,20 +65,29 @@ type session struct {
 	readable sync.Map // bucket to the key of an object that the SDK has got from it
 }
 
-// isRefusedAlone reports whether err refuses one object, while the same credentials still reach another.
-func (s *session) isRefusedAlone(ctx context.Context, err error, bucket, key string, inRegion func(*s3.Options)) bool {
+// failsAlone returns ErrRefused or ErrServerFault if err is about one object, while the same credentials still reach
+// another; else nil.
+func (s *session) failsAlone(ctx context.Context, err error, bucket, key string, inRegion func(*s3.Options)) (cause error) {
 	answer, answered := errors.AsType[*smithyhttp.ResponseError](err)
 	other, known := s.readable.Load(bucket)
-	if !answered || !known || other == key || errorCode(err) == "InvalidObjectState" ||
-		answer.HTTPStatusCode() != http.StatusForbidden && answer.HTTPStatusCode() != http.StatusBadRequest {
-		return false
+	if !answered || !known || other == key || errorCode(err) == "InvalidObjectState" {
+		return nil
+	}
+	switch answer.HTTPStatusCode() {
+	case http.StatusForbidden, http.StatusBadRequest:
+		cause = ErrRefused
+	case http.StatusInternalServerError:
+		cause = ErrServerFault
+	default:
+		return nil
 	}
 	// Not HeadObject, which needs no key to decrypt with.
 	out, err := s.api.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String(other.(string))}, inRegion)
-	if err == nil {
-		out.Body.Close()
+	if err != nil {
+		return nil
 	}
-	return err == nil
+	out.Body.Close()
+	return cause
 }
 
 // NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it
@@ -186,17 +195,27 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 		o.UsePathStyle = o.BaseEndpoint != nil
 		// It would be a line on stderr for every object.
 		o.DisableLogOutputChecksumValidationSkipped = true
-	}, s3store.AdaptToEndpoint)
+	}, s3store.AdaptToEndpoint, s3.WithAPIOptions(addOddDateRemover))
 	c.session = s
 	return s, nil
 }
 
-// call makes a request in the region of the bucket. Its error begins with where.
+// call makes a request in the region of the bucket. If that is denied and there is another access key by now, it
+// makes it once more with that. Its error begins with where.
 func (c *Client) call(ctx context.Context, where, bucket string, request func(api *s3.Client, inRegion func(*s3.Options)) error) error {
 	s, err := c.load(ctx)
 	if err != nil {
 		return fmt.Errorf("%s: %w", where, err)
 	}
+	if err = c.callWith(ctx, s, where, bucket, request); errors.Is(err, objstore.ErrDenied) {
+		if next, loadErr := c.load(ctx); loadErr == nil && next.signed && next.credentials != s.credentials {
+			return c.callWith(ctx, next, where, bucket, request)
+		}
+	}
+	return err
+}
+
+func (c *Client) callWith(ctx context.Context, s *session, where, bucket string, request func(api *s3.Client, inRegion func(*s3.Options)) error) error {
 	var used string
 	inRegion := func(o *s3.Options) {
 		if region, ok := c.regions.Load(bucket); ok {
@@ -204,7 +223,7 @@ func (c *Client) call(ctx context.Context, where, bucket string, request func(ap
 		}
 		used = o.Region
 	}
-	err = request(s.api, inRegion)
+	err := request(s.api, inRegion)
 	if region := regionNamedBy(err); region != "" && region != used {
 		c.regions.Store(bucket, region)
 		err = request(s.api, inRegion)

@@ -28,6 +28,7 @@ type directGetter struct {
 	header      http.Header // what all requests have
 	signer      *getSigner  // nil: requests are not signed
 	credentials aws.CredentialsProvider
+	clockSkew   time.Duration // how far the server's clock is ahead
 
 	failed atomic.Pointer[time.Time] // when it was given up; nil: it is in use
 }
@@ -101,7 +102,7 @@ func (g *directGetter) send(ctx context.Context, key, etag string) (*http.Respon
 		if err != nil {
 			return nil, err
 		}
-		g.signer.sign(request, credentials, time.Now())
+		g.signer.sign(request, credentials, time.Now().Add(g.clockSkew))
 	}
 	return g.client.Do(request)
 }

@@ -37,6 +37,7 @@ func (d *directGetters) learn(api *s3.Client, bucket, key string, out *s3.GetObj
 	}
 	if answer, ok := awsmiddleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response); ok && answer.Request != nil {
 		if g := newDirectGetter(api, answer.Request, key); g != nil {
+			g.clockSkew, _ = awsmiddleware.GetAttemptSkew(out.ResultMetadata)
 			d.byBucket.Store(bucket, g)
 		}
 	}

@@ -4,6 +4,7 @@ package remote
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -140,7 +141,9 @@ func TestChecksums(t *testing.T) {
 		{"crc32c", "KAwGng==", "Sdd"},
 		{"crc64nvme", "Ffmx7kz9nB0=", "Sdd"},
 		{"sha256", "hNiYd/DUBB77a/kaFvAkjy/Vc+avBcGflr7bn4gveII=", "Sdd"},
-		{"sha1", "h6zsF82dzSCnFsws9nQXtxyKcBY=", "SdSS"},
+		{"sha1", "h6zsF82dzSCnFsws9nQXtxyKcBY=", "Sdd"},
+		{"md5", "eB5eJF1ptWaXm4bijSPyxw==", "Sdd"},
+		{"sha512", "u5bC/EDS1UYX1vJ2/r5XH2I6ja3wtzSFUpmw4Qf9oyz2tp8toys2RF1zaQuTy9D3v8IOD38oVT0qRCjyO3FukA==", "Sdd"},
 		{"crc32", "AAAAAA==-2", "Sdd"},
 	} {
 		t.Run(c.algorithm, func(t *testing.T) {
@@ -157,7 +160,7 @@ func TestChecksums(t *testing.T) {
 			downloadDigits(t, 2)
 			content.Store("0123456780")
 			if err := Download(t.Context(), digits, io.Discard); !strings.Contains(c.sum, "-") {
-				wantError(t, err, "checksum did not match")
+				wantError(t, err, ErrChecksum.Error())
 			} else if err != nil {
 				t.Error(err)
 			}
@@ -201,6 +204,36 @@ func TestChecksumOfResumedDownload(t *testing.T) {
 				t.Errorf("the requests were %s", got)
 			}
 		})
+	}
+}
+
+func TestDownloadGoesOnWhileItGetsFurther(t *testing.T) {
+	startFake(t, func(w http.ResponseWriter, r *http.Request) {
+		offset := 0
+		w.Header().Set("ETag", `"tag"`)
+		_, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &offset)
+		w.Header().Set("Content-Length", strconv.Itoa(10-offset))
+		if err == nil {
+			w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-9/10", offset))
+			w.WriteHeader(http.StatusPartialContent)
+		}
+		fmt.Fprint(w, offset) // one byte, and the connection breaks
+	})
+	downloadDigits(t, 1)
+}
+
+func TestDirectRequestGoesByTheServersClock(t *testing.T) {
+	serverTime := func() time.Time { return time.Now().UTC().Add(time.Hour) }
+	f := startFake(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", serverTime().Format(http.TimeFormat))
+		if signed, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")); isDirect(r) && serverTime().Sub(signed).Abs() > 15*time.Minute {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		serveDigits(w, r)
+	})
+	if downloadDigits(t, 3); f.senders() != "Sdd" {
+		t.Errorf("the requests were %s", f.senders())
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/objstore"
 )
 
-// maxResumes is how often a download continues after its connection has broken.
+// maxResumes is how often in a row a download is resumed without getting further.
 const maxResumes = 5
 
 var copyBuffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}
@@ -52,6 +52,7 @@ func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io
 				return fmt.Errorf("read %s: %w", o.URL, ErrSize)
 			}
 			if n > 0 {
+				resumes = 0
 				_, writeErr = w.Write(buf[:n])
 			}
 		}
@@ -61,7 +62,9 @@ func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io
 			return fmt.Errorf("store %s: %w", o.URL, writeErr)
 		case offset == end && errors.Is(readErr, io.EOF):
 			return nil
-		case offset == end || resumes == maxResumes || ctx.Err() != nil: // at the end: a wrong checksum
+		case strings.Contains(readErr.Error(), checksumMismatch): // the SDK's error has no exported type
+			return fmt.Errorf("read %s: %w: %w", o.URL, ErrChecksum, readErr)
+		case offset == end || resumes == maxResumes || ctx.Err() != nil:
 			return fmt.Errorf("read %s at byte %d: %w", o.URL, offset, readErr)
 		}
 	}
@@ -94,7 +97,7 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		wantRange = fmt.Sprintf("bytes %d-%d/", offset, end-1)
 	}
 	var out *s3.GetObjectOutput
-	var refused bool
+	var alone error
 	err = c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
 		for again := true; again; again = c.outage.waitAfter(ctx, err) {
 			out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
@@ -110,7 +113,7 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		if err == nil {
 			s.readable.Store(bucket, key)
 		}
-		refused = s.isRefusedAlone(ctx, err, bucket, key, inRegion)
+		alone = s.failsAlone(ctx, err, bucket, key, inRegion)
 		return err
 	})
 	switch {
@@ -118,8 +121,8 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		return nil, fmt.Errorf("read %s: %w", o.URL, ErrVanished)
 	case errors.Is(err, objstore.ErrCondition):
 		return nil, fmt.Errorf("read %s: %w", o.URL, ErrChanged)
-	case refused:
-		return nil, fmt.Errorf("%w: %w", err, ErrRefused)
+	case alone != nil:
+		return nil, fmt.Errorf("%w: %w", err, alone)
 	case err != nil:
 		return nil, err
 	case unquoteETag(aws.ToString(out.ETag)) != o.ETag:

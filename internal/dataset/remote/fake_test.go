@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -244,4 +246,45 @@ func TestKeyWithWildcardNeedsNoListing(t *testing.T) {
 	}
 	_, err := List(t.Context(), "s3://data/*.csv")
 	wantError(t, err, "list s3://data/", "AccessDenied")
+}
+
+// TestServerFaultOfOneObject leaves out the SDK's retries, which take seconds.
+func TestServerFaultOfOneObject(t *testing.T) {
+	startFake(t, nil)
+	downloadDigits(t, 1)
+	for status, want := range map[int]error{http.StatusInternalServerError: ErrServerFault, http.StatusServiceUnavailable: nil} {
+		err := &smithyhttp.ResponseError{Response: &smithyhttp.Response{Response: &http.Response{StatusCode: status}}, Err: io.EOF}
+		if got := ownClient().session.failsAlone(t.Context(), err, "data", "broken", func(*s3.Options) {}); !errors.Is(got, want) {
+			t.Errorf("status %d: %v, want %v", status, got, want)
+		}
+	}
+}
+
+// TestRenewedCredentialsFile: the request that finds the old key expired is made again with the new one.
+func TestRenewedCredentialsFile(t *testing.T) {
+	var valid atomic.Value
+	f := startFake(t, func(w http.ResponseWriter, r *http.Request) {
+		if !strings.Contains(r.Header.Get("Authorization"), "="+valid.Load().(string)+"/") {
+			http.Error(w, "<Error><Code>ExpiredToken</Code></Error>", http.StatusBadRequest)
+			return
+		}
+		serveDigits(w, r)
+	})
+	file := filepath.Join(t.TempDir(), "credentials")
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
+	for _, key := range []string{"old", "new"} {
+		valid.Store(key)
+		if err := os.WriteFile(file, []byte("[default]\naws_access_key_id = "+key+"\naws_secret_access_key = made up\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		downloadDigits(t, 1)
+		ownClient().session.loaded = time.Now().Add(-2 * reloadAfter)
+	}
+	if diff := cmp.Diff([]string{"old us-east-1", "old us-east-1", "old us-east-1", "new us-east-1"}, f.seen()); diff != "" {
+		t.Error(diff)
+	}
+	valid.Store("none")
+	wantError(t, Download(t.Context(), digits, io.Discard), "the access key new was used")
 }

@@ -13,19 +13,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/middleware"
-	smithytime "github.com/aws/smithy-go/time"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
-
-// maxPageBytes is how much of a listing's page is searched for plain entries. 1,000 of the longest keys fit, escaped.
-const maxPageBytes = 4 << 20
 
 // xmlQuotes are the ways in which servers write the quotes around an ETag.
 var xmlQuotes = strings.NewReplacer("&quot;", `"`, "&#34;", `"`)
 
 // addContentsReader is an option for ListObjectsV2. It takes the plain entries out of the answer before the SDK
 // decodes the rest, since its decoder costs more CPU time than anything else in planning a map (BenchmarkListPage).
-// Those entries have only key, ETag, size and time, and come first.
+// Those entries have only key, ETag, size and time, and come first. It must be followed by
+// s3store.RequireWholeListing, which reads and closes the body.
 func addContentsReader(stack *middleware.Stack) error {
 	var plain []types.Object // of the last attempt
 	cut := func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
@@ -36,17 +33,12 @@ func addContentsReader(stack *middleware.Stack) error {
 			return out, metadata, err
 		}
 		var page strings.Builder
-		page.Grow(int(min(max(answer.ContentLength, 0), maxPageBytes)))
-		if _, err := io.Copy(&page, io.LimitReader(answer.Body, maxPageBytes)); err != nil {
-			_ = answer.Body.Close()
-			return out, metadata, &smithyhttp.RequestSendError{Err: err} // which the SDK retries
+		if _, err := io.Copy(&page, answer.Body); err != nil {
+			return out, metadata, err
 		}
 		var rest []byte
 		plain, rest = cutPlainContents(page.String())
-		answer.Body = struct {
-			io.Reader
-			io.Closer
-		}{io.MultiReader(bytes.NewReader(rest), answer.Body), answer.Body}
+		answer.Body = io.NopCloser(bytes.NewReader(rest))
 		return out, metadata, nil
 	}
 	join := func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (middleware.InitializeOutput, middleware.Metadata, error) {
@@ -77,7 +69,7 @@ func cutPlainContents(page string) (plain []types.Object, rest []byte) {
 		if o, ok := parsePlainEntry(entry); ok {
 			plain, rest = append(plain, o), append(rest, before...)
 		} else {
-			rest = append(rest, page[:len(page)-len(after)]...)
+			rest = append(rest, before+begin+withoutOddDate(entry)+end...)
 		}
 		page = after
 	}
@@ -116,10 +108,7 @@ func parsePlainEntry(entry string) (o types.Object, ok bool) {
 				return o, false
 			}
 		case "LastModified":
-			modified, err := smithytime.ParseDateTime(text)
-			if o.LastModified = &modified; err != nil {
-				return o, false
-			}
+			o.LastModified = parseListedDate(text)
 		case "StorageClass", "ChecksumAlgorithm", "ChecksumType":
 		default:
 			return o, false

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -18,6 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/internal/objstore/s3store"
 )
 
 const (
@@ -47,7 +50,10 @@ func describePage(t *testing.T, api *s3.Client, options ...func(*s3.Options)) []
 	if err != nil {
 		return nil
 	}
-	lines := []string{"next: " + aws.ToString(out.NextContinuationToken)}
+	var lines []string
+	if aws.ToBool(out.IsTruncated) {
+		lines = append(lines, "next: "+aws.ToString(out.NextContinuationToken))
+	}
 	for _, o := range out.Contents {
 		lines = append(lines, fmt.Sprintf("%q %q %d %v", aws.ToString(o.Key), aws.ToString(o.ETag), aws.ToInt64(o.Size), aws.ToTime(o.LastModified)))
 	}
@@ -63,55 +69,88 @@ func TestContentsAreTheSDKs(t *testing.T) {
 		entry string
 		plain int
 	}{
-		"AWS":               {awsEntry, 3},
-		"numbered quotes":   {strings.ReplaceAll(awsEntry, "&quot;", "&#34;"), 3},
-		"bare quotes":       {strings.ReplaceAll(awsEntry, "&quot;", `"`), 3},
-		"indented":          {strings.ReplaceAll(awsEntry, "><", ">\r\n\t<"), 3},
-		"owner":             {with("<Size>", "<Owner><ID>1</ID><DisplayName>Zoë</DisplayName></Owner><Size>"), 3},
-		"spaces around":     {with("a+b%2Bc.jpg", " a b "), 3},
-		"other time":        {with("05.000Z", "05+01:00"), 3},
-		"entity":            {with("a+b", "a&amp;quot;b"), 2},
-		"not ASCII":         {with("a+b", "猫"), 2},
-		"line end":          {with("a+b", "a\r\nb"), 2},
-		"attribute":         {with("<Key>", `<Key xml:space="preserve">`), 2},
-		"namespace":         {with("<Contents>", `<Contents xmlns="">`), 2},
-		"empty element":     {with("<Size>", "<Owner/><Size>"), 2},
-		"lower case":        {strings.ReplaceAll(awsEntry, "Size>", "size>"), 2},
-		"restored":          {with("<Size>", "<RestoreStatus><IsRestoreInProgress>true</IsRestoreInProgress></RestoreStatus><Size>"), 2},
-		"no key":            {"<Contents></Contents>", 2},
-		"bad size":          {with(">10<", ">ten<"), 2},
-		"bad time":          {with("2026-01-02T", "today "), 2},
-		"not closed":        {strings.TrimSuffix(awsEntry, "</Contents>"), 1},
-		"comment":           {"<!--" + awsEntry + "-->", 0},
-		"CDATA":             {with("a+b", "<![CDATA[</Key></Contents>]]>"), 0},
-		"beyond the search": {strings.Repeat(" ", maxPageBytes-len(pageBegin)-len(awsEntry)-20) + awsEntry, 1},
+		"AWS":             {awsEntry, 3},
+		"numbered quotes": {strings.ReplaceAll(awsEntry, "&quot;", "&#34;"), 3},
+		"bare quotes":     {strings.ReplaceAll(awsEntry, "&quot;", `"`), 3},
+		"indented":        {strings.ReplaceAll(awsEntry, "><", ">\r\n\t<"), 3},
+		"owner":           {with("<Size>", "<Owner><ID>1</ID><DisplayName>Zoë</DisplayName></Owner><Size>"), 3},
+		"spaces around":   {with("a+b%2Bc.jpg", " a b "), 3},
+		"other time":      {with("05.000Z", "05+01:00"), 3},
+		"entity":          {with("a+b", "a&amp;quot;b"), 2},
+		"not ASCII":       {with("a+b", "猫"), 2},
+		"line end":        {with("a+b", "a\r\nb"), 2},
+		"attribute":       {with("<Key>", `<Key xml:space="preserve">`), 2},
+		"namespace":       {with("<Contents>", `<Contents xmlns="">`), 2},
+		"empty element":   {with("<Size>", "<Owner/><Size>"), 2},
+		"lower case":      {strings.ReplaceAll(awsEntry, "Size>", "size>"), 2},
+		"restored":        {with("<Size>", "<RestoreStatus><IsRestoreInProgress>true</IsRestoreInProgress></RestoreStatus><Size>"), 2},
+		"no key":          {"<Contents></Contents>", 2},
+		"bad size":        {with(">10<", ">ten<"), 2},
+		"not closed":      {strings.TrimSuffix(awsEntry, "</Contents>"), 1},
+		"comment":         {"<!--" + awsEntry + "-->", 0},
+		"CDATA":           {with("a+b", "<![CDATA[</Key></Contents>]]>"), 0},
 	} {
 		page := pageBegin + awsEntry + c.entry + awsEntry + pageEnd
 		api := clientWithAnswers(func() io.Reader { return strings.NewReader(page) })
 		want := describePage(t, api)
-		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader))); diff != "" {
+		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader), s3store.RequireWholeListing)); diff != "" {
 			t.Errorf("%s (-SDK +ours):\n%s", name, diff)
 		}
-		if plain, _ := cutPlainContents(page[:min(len(page), maxPageBytes)]); len(plain) != c.plain || c.plain == 3 && len(want) != 4 {
+		if plain, _ := cutPlainContents(page); len(plain) != c.plain || c.plain == 3 && len(want) != 4 {
 			t.Errorf("%s: %d entries are plain, want %d; the SDK has %q", name, len(plain), c.plain, want)
 		}
 	}
 }
 
-func TestBrokenPageIsListedAgain(t *testing.T) {
+func TestIncompletePageIsListedAgain(t *testing.T) {
 	t.Parallel()
-	answers := []io.Reader{
-		io.MultiReader(strings.NewReader(pageBegin+awsEntry), iotest.ErrReader(errors.New("read: connection reset by peer"))),
-		strings.NewReader(pageBegin + awsEntry + pageEnd),
+	page := pageBegin + awsEntry + pageEnd
+	for name, first := range map[string]io.Reader{
+		"reset":          io.MultiReader(strings.NewReader(pageBegin+awsEntry), iotest.ErrReader(errors.New("read: connection reset by peer"))),
+		"empty":          strings.NewReader(""),
+		"only a prolog":  strings.NewReader(`<?xml version="1.0"?>`),
+		"after an entry": strings.NewReader(pageBegin + awsEntry),
+		"in a tag":       strings.NewReader(page[:len(page)-3]),
+		"HTML":           strings.NewReader("<html><body>Back soon</body></html>"),
+		"text":           strings.NewReader("upstream busy"),
+		"no IsTruncated": strings.NewReader(strings.Replace(page, "<IsTruncated>true</IsTruncated>", "", 1) + "\r\n"),
+	} {
+		api := clientWithAnswers(func() (answer io.Reader) {
+			answer, first = first, strings.NewReader(page)
+			return answer
+		})
+		want := []string{`"a+b%2Bc.jpg" "\"tag-2\"" 10 2026-01-02 03:04:05 +0000 UTC`, "next: more"}
+		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader), s3store.RequireWholeListing)); diff != "" {
+			t.Errorf("%s:\n%s", name, diff)
+		}
 	}
-	api := clientWithAnswers(func() (first io.Reader) {
-		first, answers = answers[0], answers[1:]
-		return first
+	_, err := clientWithAnswers(func() io.Reader { return strings.NewReader("upstream busy") }).
+		ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: aws.String("data")}, s3store.RequireWholeListing)
+	wantError(t, err, `not a whole list of objects: it has 13 bytes and ends with "upstream busy"`)
+}
+
+// TestOddDates: in the listing, in a plain entry and in another, and in the header.
+func TestOddDates(t *testing.T) {
+	var date atomic.Value
+	startFake(t, func(w http.ResponseWriter, r *http.Request) {
+		if !r.URL.Query().Has("list-type") {
+			w.Header().Set("Last-Modified", "Mon, 06 May 2024 07:08:09 UTC")
+			serveDigits(w, r)
+			return
+		}
+		entry := "<Contents><Key>%s</Key><LastModified>" + date.Load().(string) + "</LastModified><ETag>tag</ETag><Size>10</Size></Contents>"
+		fmt.Fprintf(w, "<ListBucketResult>"+entry+entry+"</ListBucketResult>", "a", "é")
 	})
-	want := []string{`"a+b%2Bc.jpg" "\"tag-2\"" 10 2026-01-02 03:04:05 +0000 UTC`, "next: more"}
-	if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader))); diff != "" {
-		t.Error(diff)
+	for _, text := range []string{"Tue, 13 Mar 2018 17:25:04 GMT", "2024-05-06T07:08:09.000+0000", "2024-05-06 07:08:09", ""} {
+		date.Store(text)
+		if objects, err := List(t.Context(), "s3://data/*"); err != nil || len(objects) != 2 {
+			t.Errorf("%q: %v, %v", text, objects, err)
+		}
 	}
+	if _, err := List(t.Context(), digits.URL); err != nil {
+		t.Error(err)
+	}
+	downloadDigits(t, 1)
 }
 
 func BenchmarkListPage(b *testing.B) {

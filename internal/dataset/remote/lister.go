@@ -148,7 +148,7 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 	where := "list " + root + prefix
 	var out *s3.ListObjectsV2Output
 	if err := l.client.call(ctx, where, l.bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addContentsReader))
+		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addContentsReader), s3store.RequireWholeListing)
 		return err
 	}); err != nil {
 		return listPage{}, err
@@ -180,9 +180,7 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 		}
 	}
 	if aws.ToBool(out.IsTruncated) {
-		if page.next = aws.ToString(out.NextContinuationToken); page.next == "" || page.next == token {
-			return listPage{}, fmt.Errorf("%s: the server has cut the list short, and does not say where it continues", where)
-		}
+		page.next = aws.ToString(out.NextContinuationToken)
 	}
 	return page, nil
 }

@@ -20,6 +20,9 @@ var (
 	ErrArchived = errors.New("the object is archived, and must be restored before it can be read")
 	ErrSize     = errors.New("the object has not the size that the server has listed; the server may be decompressing it")
 	ErrRefused  = errors.New("the server refuses this object and gives others: check its permissions and its encryption key")
+
+	ErrServerFault = errors.New("the server fails with an internal error for this object, and gives others")
+	ErrChecksum    = errors.New("the content of the object has not the checksum that the server has sent")
 )
 
 // Object is one version of an object.
@@ -27,8 +30,9 @@ type Object struct {
 	// URL is s3://BUCKET/KEY, with the key as it is: nothing is escaped. Reading needs URL, ETag and Size.
 	URL, Key string
 	// ETag is without quotes.
-	ETag     string
-	Size     int64
+	ETag string
+	Size int64
+	// Modified is zero if the server writes dates in an odd way.
 	Modified time.Time
 }
 
