@@ -16,6 +16,7 @@ import (
 func TestRowsOfAFile(t *testing.T) {
 	t.Parallel()
 	files := table{`{"path":"/d/a/x.jpg","file":"a/x.jpg"}`, `{"path":"/d/b/x.jpg","file":"b/x.jpg"}`, `{"path":"/d/y.jpg","file":"y.jpg"}`}
+	stems := table{`{"path":"/d/07.jpg","file":"07.jpg","stem":"07"}`, `{"path":"/d/x.jpg","file":"x.jpg","stem":"x"}`, `{"path":"/d/x.png","file":"x.png","stem":"x"}`}
 	visits := table{`{"id":"7","t":"a"}`, `{"id":"7","t":"b"}`, `{"id":"8","t":"c"}`}
 	for _, tc := range []struct {
 		name       string
@@ -62,6 +63,9 @@ func TestRowsOfAFile(t *testing.T) {
 		{name: "a key that some records lack", records: table{`{"id":0,"v":1}`, `{"id":1}`}, file: `{"id":1,"v":5}|`, want: `- {"id":1,"v":5}`},
 		{name: "changed values", records: table{`{"t":"A"}`, `{"t":"b"}`, `{"t":"C"}`}, file: `{"t":"a"}|{"t":"b"}|{"t":"c"}|`, want: `{"t":"a"} {"t":"b"} {"t":"c"}`},
 		{name: "files", records: files, proc: Process{Files: true}, file: `{"file":"./y.jpg"}|{"path":"b/x.jpg"}|{"file":"/d/a/x.jpg"}|`, want: `{"file":"/d/a/x.jpg"} {"path":"b/x.jpg"} {"file":"./y.jpg"}`},
+		{name: "stems", records: stems[:2], proc: Process{Files: true}, file: `{"stem":"x"}|{"stem":"07"}|`, want: `{"stem":"07"} {"stem":"x"}`},
+		{name: "a stem as a number, beside the path of an output", records: stems[:2], proc: Process{Files: true}, file: `{"stem":"x","path":"x.txt"}|{"stem":7}|`, want: `{"stem":7} {"stem":"x","path":"x.txt"}`},
+		{name: "a shared stem", records: stems, proc: Process{Files: true}, file: `{"stem":"x"}|{"stem":"07"}|`, want: `{"stem":"07"} - -`, remark: "fits several records"},
 		{name: "too few", file: `{"v":1}|{"v":2}|`, want: `- - -`, remark: "2 rows for 3 records"},
 		{name: "too many", file: `{}|{}|{}|{}|{}|`, want: `- - -`, remark: "more rows than the 3 records"},
 		{name: "several for one record", file: `{"id":0,"v":1}|{"id":0,"v":2}|{"id":1}|`, want: `{"id":0,"v":2} {"id":1} -`, remark: "the last counts"},

@@ -315,8 +315,29 @@ func (m *matcher) lookupOneColumn(row *object) (position uint64, how fit, err er
 	return position, how, nil
 }
 
-// lookupFile finds a file by the path or name in the row, whichever of the two keys the program gave it.
+// lookupFile finds a file by its path or name in the row, or else by its stem.
 func (m *matcher) lookupFile(row *object) (position uint64, how fit, err error) {
+	position, how, err = m.lookupFileName(row)
+	stem := row.find("stem")
+	if how != fitsNone || err != nil || stem == nil || !stem.isScalar() {
+		return position, how, err
+	}
+	for _, compare := range [...]comparison{wholeValue, baseName} {
+		m.name = append(m.name[:0], "stem\x00"...)
+		x, err := m.indexFor(m.name, compare)
+		if x == nil {
+			return 0, fitsNone, err
+		}
+		x.setValue(0, stem.value)
+		if position, how = x.lookup(m.answered); how != fitsNone {
+			break
+		}
+	}
+	return position, how, nil
+}
+
+// lookupFileName finds a file by the path or name in the row, whichever of the two keys the program gave it.
+func (m *matcher) lookupFileName(row *object) (position uint64, how fit, err error) {
 	for _, key := range [...]string{"path", "file"} {
 		name := row.find(key)
 		if name == nil || name.value[0] != '"' {
