@@ -220,6 +220,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		s.portMux.revocations.Store(s.auth.Revocations)
 	}
 	a.Engine, a.Events = s.engine, e.Events
+	a.LeadingSince = s.engine.LeadingSince
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{

@@ -24,8 +24,8 @@ import (
 // logFetcher reads the logs of attempts from workers.
 type logFetcher struct {
 	workers Workers
-	// started is when the coordinator started, see reconnectGrace.
-	started time.Time
+	// leadingSince returns when the coordinator last began to lead, see reconnectGrace. May be nil.
+	leadingSince func() time.Time
 }
 
 const (
@@ -36,7 +36,7 @@ const (
 	// storeLogTimeout is the same for a worker that reads from an object store,
 	// which may be busy.
 	storeLogTimeout = 30 * time.Second
-	// reconnectGrace is how long after its start a coordinator waits for workers
+	// reconnectGrace is how long a new leader waits for workers
 	// that it has not heard from yet. Readers may reconnect faster than workers.
 	reconnectGrace = 15 * time.Second
 	// restartGrace is how long after its last message a worker is waited for. That of
@@ -114,14 +114,14 @@ func (f *logFetcher) readStream(ctx context.Context, at attemptLocation, r *voll
 	return status.Errorf(codes.FailedPrecondition, "node %s, which has the output, is not connected, and the store cannot be read: %s", at.name, status.Convert(missed).Message())
 }
 
-// awaitWorker blocks while a worker is likely to connect soon: the coordinator has just started, or the
+// awaitWorker blocks while a worker is likely to connect soon: the coordinator has just begun to lead, or the
 // worker has just left.
 func (f *logFetcher) awaitWorker(ctx context.Context, worker uint32) {
 	for {
 		connected, heard := f.workers.LastHeard(worker)
 		soon := time.Since(heard).Abs() < restartGrace // Abs: the wall clock may have been set back
 		if heard.IsZero() {
-			soon = time.Since(f.started) < reconnectGrace
+			soon = f.leadingSince != nil && time.Since(f.leadingSince()) < reconnectGrace
 		}
 		if connected || !soon || clock.Sleep(ctx, 50*time.Millisecond) != nil {
 			return

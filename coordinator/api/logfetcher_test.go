@@ -157,7 +157,8 @@ func TestOutputAfterRestart(t *testing.T) {
 			}
 			return send([]byte("said"))
 		}}
-		s := &logFetcher{workers: w, started: time.Now()}
+		elected := time.Now()
+		s := &logFetcher{workers: w, leadingSince: func() time.Time { return elected }}
 		read := func() (got string, err error) {
 			err = s.readStream(t.Context(), attemptLocation{worker: 1, name: "gpu-1"}, &volleyv1.LogRequest{Job: 7}, func(b []byte) error {
 				got += string(b)
@@ -180,6 +181,10 @@ func TestOutputAfterRestart(t *testing.T) {
 			if took := time.Since(begun); took > want+time.Second {
 				t.Errorf("it was waited for for %s, want %s", took, want)
 			}
+		}
+		elected, w.at = time.Now(), time.Now().Add(10*time.Second)
+		if got, err := read(); got != "said" || err != nil {
+			t.Errorf("after a later election: %q, %v", got, err)
 		}
 	})
 }

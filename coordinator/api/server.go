@@ -67,6 +67,8 @@ type Config struct {
 	Version string
 	// Events is the engine's log of events. If it is nil, EventService is not served.
 	Events *eventlog.Log
+	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
+	LeadingSince func() time.Time
 	// Peers is nil for a single coordinator.
 	Peers Peers
 	// Info adds the fields of GetServerInfo that only the coordinator's server
@@ -136,12 +138,15 @@ func New(c Config) *Server {
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
-		fetcher   = &logFetcher{workers: c.Workers, started: started}
+		fetcher   = &logFetcher{workers: c.Workers, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
 		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 		planner   = &reusePlanner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
 	)
+	if c.LeadingSince == nil {
+		fetcher.leadingSince = func() time.Time { return started }
+	}
 	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: points,

@@ -3,6 +3,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ type Engine struct {
 	// batches, bytes and searchesGivenUp are the sums over earlier instances.
 	batches, bytes, searchesGivenUp atomic.Uint64
 	leading                         atomic.Bool
+	leadingSince                    atomic.Pointer[time.Time]
 	// interactive queues the commands and reads that a caller waits for; fromWorkers queues what
 	// workers send by the thousand. In a single queue, a worker that joins a busy cluster would
 	// wait behind a report of each of the others.
@@ -110,6 +112,9 @@ func (e *Engine) Leads() <-chan struct{} { return e.leads }
 // Leading says whether the engine accepts commands. It may be out of date by
 // the time that it is read.
 func (e *Engine) Leading() bool { return e.leading.Load() }
+
+// LeadingSince is when the engine last began to lead; zero: it never has.
+func (e *Engine) LeadingSince() time.Time { return *cmp.Or(e.leadingSince.Load(), new(time.Time)) }
 
 // Journal returns the current journal, which is replaced when leadership is lost.
 func (e *Engine) Journal() journal.Journal { return e.current.Load().journal }
@@ -206,6 +211,9 @@ func (e *Engine) runCore(ctx context.Context) error {
 
 // setLeading stores whether this node leads and calls Config.Role when that changed.
 func (e *Engine) setLeading(leads bool) {
+	if leads && !e.leading.Load() {
+		e.leadingSince.Store(new(time.Now()))
+	}
 	if e.leading.Swap(leads) == leads {
 		return
 	}
