@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/dataset/remote"
@@ -30,18 +31,27 @@ func openFetched(cfg *Config, adopted []*Adopted) (*fetch.Store, error) {
 }
 
 // objectSource returns the source of a job whose records are objects in S3.
-func objectSource(j *Job, set *dataset.Set) fetch.Source {
+func objectSource(j *Job, set *dataset.Set, node string) fetch.Source {
 	return fetch.Source{
 		Object: func(record uint64) remote.Object {
 			f, _ := set.File(record)
 			return remote.Object{URL: f.URL, ETag: f.ETag, Size: f.Size}
 		},
 		Download: func(ctx context.Context, o remote.Object, w io.Writer) error {
-			err := remote.Download(j.withCredentials(ctx), o, w)
-			if j.s3 == nil && (errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrNoBucket)) {
-				return fmt.Errorf("%w. The worker has used its own AWS environment; with `credentials: submitter` under `map` it uses yours", err)
-			}
-			return err
+			return addFetchRemedy(remote.Download(j.withCredentials(ctx), o, w), node, j.s3 != nil)
 		},
 	}
+}
+
+// addFetchRemedy says whose credentials or disk an error of a download is about. err may be nil.
+func addFetchRemedy(err error, node string, asSubmitter bool) error {
+	switch denied := errors.Is(err, objstore.ErrDenied); {
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Errorf("the disk of node %s is full (%w). Without `serve`, all objects of the shards that run there must fit: make `shard` smaller, or run fewer at once", node, syscall.ENOSPC)
+	case denied && asSubmitter:
+		return fmt.Errorf("%w. A job keeps the credentials of its submit, also in `volley rerun`; `volley run` takes new ones once it has ended", err)
+	case !asSubmitter && (denied || errors.Is(err, objstore.ErrNoBucket)):
+		return fmt.Errorf("%w. The worker on node %s has used its own AWS environment; with `credentials: submitter` under `map` it uses yours", err, node)
+	}
+	return err
 }

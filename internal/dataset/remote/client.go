@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/volley-batch/volley/internal/objstore"
@@ -234,6 +235,11 @@ func (c *Client) callWith(ctx context.Context, s *session, where, bucket string,
 	return c.explain(ctx, s, where, bucket, err)
 }
 
+// credentialCodes are the errors of a server that are about the credentials, whatever the object.
+var credentialCodes = map[string]bool{
+	"ExpiredToken": true, "InvalidToken": true, "InvalidAccessKeyId": true, "SignatureDoesNotMatch": true, "XAdminUserNotFound": true,
+}
+
 // explain says which server or credentials an error is about.
 func (c *Client) explain(ctx context.Context, s *session, where, bucket string, err error) error {
 	if ctx.Err() != nil {
@@ -256,6 +262,9 @@ func (c *Client) explain(ctx context.Context, s *session, where, bucket string, 
 	}
 	if errorCode(err) == "InvalidObjectState" {
 		return fmt.Errorf("%s: %w", where, ErrArchived)
+	}
+	if refusal, ok := errors.AsType[smithy.APIError](err); ok && credentialCodes[refusal.ErrorCode()] {
+		where, err = "bucket "+bucket, refusal // without key and request, so that it is one reason for all tasks
 	}
 	switch err = s3store.WrapError(where, err); {
 	case errors.Is(err, objstore.ErrNoBucket):

@@ -118,8 +118,14 @@ func TestGateway(t *testing.T) {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
 		for _, key := range []string{"img/*", "img/a.png"} {
 			_, err := List(t.Context(), "s3://data/"+key)
-			wantError(t, err, "SignatureDoesNotMatch", "the access key volley was used")
+			wantError(t, err, "bucket data: access denied (SignatureDoesNotMatch", "the access key volley was used")
+			if strings.Contains(err.Error(), ", request ") {
+				t.Errorf("it differs from request to request: %v", err)
+			}
 		}
+		t.Setenv("AWS_ACCESS_KEY_ID", "mistyped")
+		_, mistyped := List(t.Context(), "s3://data/img/*")
+		wantError(t, mistyped, "access denied", "the access key mistyped was used")
 		t.Setenv("AWS_ACCESS_KEY_ID", "")
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 		_, err := List(t.Context(), "s3://data/img/*")

@@ -24,6 +24,7 @@ var kinds = map[string]error{
 	"ExpiredToken":                    objstore.ErrDenied,
 	"InvalidToken":                    objstore.ErrDenied,
 	"InvalidAccessKeyId":              objstore.ErrDenied,
+	"XAdminUserNotFound":              objstore.ErrDenied, // an unknown key in versitygw, with status 404
 	"SignatureDoesNotMatch":           objstore.ErrDenied,
 	"QuotaExceeded":                   objstore.ErrFull,
 	"XMinioStorageFull":               objstore.ErrFull,
