@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/benchtest"
 	"github.com/volley-batch/volley/internal/buildtest"
 	"github.com/volley-batch/volley/internal/objstore/s3test"
+	"github.com/volley-batch/volley/internal/turntest"
 )
 
 var (
@@ -77,7 +78,7 @@ func BenchmarkMapOverS3(b *testing.B) {
 			server.Restart()
 			fromDisk, fromS3 := label(data+"/**"), label("s3://images/**")
 			// The model loads by the clock, so it must have loaded within the first turn.
-			took := timeInTurns(b, load+1500*time.Millisecond, *s3Turn, fromDisk, fromS3)
+			took := turntest.TimeCommands(b, load+1500*time.Millisecond, *s3Turn, fromDisk, fromS3)
 			server.Kill()
 			disk, diskCPU = append(disk, took[0]), append(diskCPU, checkRows(fromDisk))
 			remote, remoteCPU, serverCPU = append(remote, took[1]), append(remoteCPU, checkRows(fromS3)), append(serverCPU, server.CPUTime())

@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/turntest"
 	"github.com/volley-batch/volley/internal/waittest"
 )
 
@@ -99,42 +100,33 @@ func (b bulkLabelling) table() (files []string) {
 	return files
 }
 
-// pureWork returns how long two processes take to load the model and label half of the files each.
-func (b bulkLabelling) pureWork(dir string, n int) time.Duration {
+// pureWork returns a command in which two processes load the model and label half of the files each.
+func (b bulkLabelling) pureWork(dir string, n int) *exec.Cmd {
 	b.t.Helper()
-	var halves [2]bytes.Buffer
+	var halves [2][]byte
 	for i := range n {
-		fmt.Fprintf(&halves[i%2], `{"path": "%s/%05d.jpg"}`+"\n", dir, i)
+		halves[i%2] = fmt.Appendf(halves[i%2], `{"path": "%s/%05d.jpg"}`+"\n", dir, i)
 	}
-	began := time.Now()
-	var cmds []*exec.Cmd
-	for i := range halves {
-		cmd := b.command("./classify", "-serve", "-load", modelLoad.String())
-		cmd.Stdin = &halves[i]
-		if err := cmd.Start(); err != nil {
-			b.t.Fatal(err)
-		}
-		cmds = append(cmds, cmd)
-	}
-	for _, cmd := range cmds {
-		if err := cmd.Wait(); err != nil {
+	lists := b.t.TempDir()
+	for i, half := range halves {
+		if err := os.WriteFile(filepath.Join(lists, strconv.Itoa(i)), half, 0o600); err != nil {
 			b.t.Fatal(err)
 		}
 	}
-	return time.Since(began)
+	const script = `./classify -serve -load "$1" <"$2/0" & ./classify -serve -load "$1" <"$2/1" && wait $!`
+	return b.command("sh", "-c", script, "sh", modelLoad.String(), lists)
 }
 
-// medianOverhead returns the time of the job divided by that of pureWork. It takes the median of several
-// pairs, since the speed of a machine changes by a tenth from one run to the next.
+// medianOverhead returns the time of the job divided by that of pureWork, as the median of several pairs that take turns.
 func (b bulkLabelling) medianOverhead(dir string, n int) float64 {
 	b.t.Helper()
-	ratios := make([]float64, 7)
+	ratios := make([]float64, 5)
 	for i := range ratios {
-		began := time.Now()
-		b.volley(0, "run", "label.yaml", "-j", "2", "--dir", b.t.TempDir())
-		took, pure := time.Since(began), b.pureWork(dir, n)
-		ratios[i] = took.Seconds() / pure.Seconds()
-		b.t.Logf("%d images took %v, which is %.3f times the %v of the work alone", n, took, ratios[i], pure)
+		job := b.command(volley, "run", "label.yaml", "-j", "2", "--dir", b.t.TempDir())
+		// The model loads by the clock, so it must have loaded within the first turn.
+		took := turntest.TimeCommands(b.t, *modelLoad+1500*time.Millisecond, 500*time.Millisecond, job, b.pureWork(dir, n))
+		ratios[i] = took[0].Seconds() / took[1].Seconds()
+		b.t.Logf("%d images took %v, which is %.3f times the %v of the work alone", n, took[0], ratios[i], took[1])
 	}
 	b.forget()
 	slices.Sort(ratios)

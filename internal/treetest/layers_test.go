@@ -141,6 +141,7 @@ var layers = []layer{
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",
 	},
 	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
+	{folder: "internal/turntest", allow: []string{"worker/proctree"}, reason: "it stops and continues programs, whatever they are"},
 	{folder: "worker/vfork", reason: "it is initialized before package syscall"},
 	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree", "worker/vfork"}, apart: true, reason: "one concern each: the agent wires them"},
 	{
@@ -237,7 +238,7 @@ var layers = []layer{
 		reason: "it holds coordinator and worker against each other from outside, as they are",
 	},
 	{
-		folder: "internal/e2e", allow: []string{"proto", "internal", "client"},
+		folder: "internal/e2e", allow: []string{"proto", "internal", "client"}, tests: []string{"internal/turntest"},
 		reason: "end-to-end tests see what a user sees: the binary and the client",
 	},
 	{
