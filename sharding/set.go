@@ -145,7 +145,13 @@ func (s *Set) Remove(i uint64) bool {
 // RemoveRange takes [first, first+count) out.
 func (s *Set) RemoveRange(first, count uint64) {
 	end := clampedEnd(first, count)
-	if count == 0 || first >= end {
+	if s.n == 0 || count == 0 || first >= end {
+		return
+	}
+	// Tasks start and end from the front, so this is the case of nearly every call.
+	if b := &s.blocks[0]; first == b.min && count < b.runs[0].Count {
+		b.runs[0], b.min = Run{end, b.runs[0].Count - count}, end
+		s.n -= count
 		return
 	}
 	from := s.find(first)

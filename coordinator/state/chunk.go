@@ -42,7 +42,11 @@ type chunk struct {
 }
 
 func newChunk(epoch, size, first uint64) *chunk {
-	return &chunk{epoch: epoch, recs: make([]record, min(chunkLen, size-first))}
+	c := &chunk{epoch: epoch, recs: make([]record, min(chunkLen, size-first))}
+	// A record is read before it is written. On fresh memory that would take two page faults, and the second
+	// interrupts all CPUs.
+	clear(c.recs)
+	return c
 }
 
 // clone copies everything that a mutation may write to.

@@ -86,8 +86,10 @@ type Task struct {
 // Reset prepares the task for reuse. The agent calls it under the same lock as Stop.
 func (t *Task) Reset() {
 	t.started.Store(false)
-	t.pid.Store(0)
-	t.saver.Store(nil)
+	if t.pid.Load() != 0 || t.saver.Load() != nil { // loads cost a tenth of stores
+		t.pid.Store(0)
+		t.saver.Store(nil)
+	}
 	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
