@@ -144,7 +144,7 @@ func newBatchedJob(req *volleyv1.SubmitJobRequest) *batchedJob {
 func (b *submitBatcher) beginAlone() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now := time.Now(); (b.callers() > 0 || b.expectsMore(now)) && now.After(b.pausedUntil) {
+	if now := time.Now(); (b.countCallers() > 0 || b.expectsMore(now)) && now.After(b.pausedUntil) {
 		return false
 	}
 	b.underWay++
@@ -156,18 +156,18 @@ func (b *submitBatcher) addWaiting(job *batchedJob) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	job.since, b.waiting = time.Now(), append(b.waiting, job)
-	if b.callers() >= b.mostCallers || job.since.Sub(b.mostCallersAt) >= rememberCallers {
-		b.mostCallers, b.mostCallersAt = b.callers(), job.since
+	if b.countCallers() >= b.mostCallers || job.since.Sub(b.mostCallersAt) >= rememberCallers {
+		b.mostCallers, b.mostCallersAt = b.countCallers(), job.since
 	}
 	b.sendIfDue()
 }
 
-// callers counts the jobs that are under way or wait. Called with mu held.
-func (b *submitBatcher) callers() int { return b.underWay + len(b.waiting) }
+// countCallers counts the jobs that are under way or wait. Called with mu held.
+func (b *submitBatcher) countCallers() int { return b.underWay + len(b.waiting) }
 
 // expectsMore reports whether there were many callers a moment ago, and more than now. Called with mu held.
 func (b *submitBatcher) expectsMore(now time.Time) bool {
-	return b.mostCallers >= manyCallers && b.callers() < b.mostCallers && now.Sub(b.mostCallersAt) < rememberCallers
+	return b.mostCallers >= manyCallers && b.countCallers() < b.mostCallers && now.Sub(b.mostCallersAt) < rememberCallers
 }
 
 // finish notes that jobs have been answered.
@@ -191,18 +191,18 @@ func (b *submitBatcher) abandon(job *batchedJob) {
 
 // sendIfDue starts the next batch if enough jobs wait. Called with mu held.
 func (b *submitBatcher) sendIfDue() {
-	if n := len(b.waiting); !b.leaving && n > 0 && (n >= maxBatchJobs || n*batchShare >= b.underWay && !b.gathers()) {
+	if n := len(b.waiting); !b.leaving && n > 0 && (n >= maxBatchJobs || n*batchShare >= b.underWay && !b.waitsForCallers()) {
 		b.leaving = true
 		go b.sendBatch()
 	}
 }
 
-// gathers reports whether the next batch waits for more callers, and then has sendIfDue called when its time
+// waitsForCallers reports whether the next batch waits for more callers, and then has sendIfDue called when its time
 // is over. Called with mu held.
-func (b *submitBatcher) gathers() bool {
+func (b *submitBatcher) waitsForCallers() bool {
 	now := time.Now()
 	left := maxGather - now.Sub(b.waiting[0].since)
-	if left <= 0 && b.callers() == 1 {
+	if left <= 0 && b.countCallers() == 1 {
 		b.mostCallers = 1 // the others have gone, so its next job need not wait
 	}
 	if left <= 0 || !b.expectsMore(now) {

@@ -597,7 +597,7 @@ func (c *Core) releaseBatch(record uint64) {
 	c.inFlight, c.confirmedAt = c.inFlight[1:], b.proposedAt
 	if b.firstReportAt > 0 {
 		at := c.boot()
-		c.lag.add(at-b.firstReportAt, at)
+		c.lag.noteWait(at-b.firstReportAt, at)
 	}
 	c.polled.publish(b.copies)
 	c.polled.leadsAt(c.confirmedAt)

@@ -18,9 +18,9 @@ type reportLag struct {
 	sampledAt time.Duration
 }
 
-// add takes the wait of the oldest report of a batch. It counts for no longer than it lasted, so that one slow
+// noteWait takes the wait of the oldest report of a batch. It counts for no longer than it lasted, so that one slow
 // sync after a quiet hour changes little.
-func (l *reportLag) add(wait, now time.Duration) {
+func (l *reportLag) noteWait(wait, now time.Duration) {
 	weight := float64(min(now-l.sampledAt, lagFalls)) / float64(lagFalls)
 	if wait > l.average {
 		weight = float64(min(now-l.sampledAt, wait, lagRises)) / float64(lagRises)

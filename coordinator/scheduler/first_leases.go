@@ -101,9 +101,9 @@ func mayGuessDuration(s *state.State, j *state.Job) bool {
 		j.Spec.GetEstimateMs() <= maxGuessedDuration(s).Milliseconds()
 }
 
-// review learns from the watched jobs that have a result or are overdue, and takes back backlogs that are twice as
+// correctGuesses learns from the watched jobs that have a result or are overdue, and takes back backlogs that are twice as
 // long as they should be. It begins each Plan.
-func (f *firstLeases) review(s *state.State, full bool, reportEvery, backlog time.Duration, emit Emit) {
+func (f *firstLeases) correctGuesses(s *state.State, full bool, reportEvery, backlog time.Duration, emit Emit) {
 	patience := guessLastsPlans + int(2*reportEvery/FullPlanInterval)
 	if full {
 		for i, w := range f.watched {

@@ -129,10 +129,10 @@ func TestGuessWaitsForRareReports(t *testing.T) {
 	c.startNext(fitSpec(), 2)
 	watched := &c.p.firstLeases
 	for range 9 {
-		watched.review(c.st, true, time.Second, 4*time.Second, func(e *journalv1.Entry) { t.Fatalf("too early: %v", e) })
+		watched.correctGuesses(c.st, true, time.Second, 4*time.Second, func(e *journalv1.Entry) { t.Fatalf("too early: %v", e) })
 	}
 	asked := 0
-	if watched.review(c.st, true, time.Second, 4*time.Second, func(*journalv1.Entry) { asked++ }); asked != 1 {
+	if watched.correctGuesses(c.st, true, time.Second, 4*time.Second, func(*journalv1.Entry) { asked++ }); asked != 1 {
 		t.Errorf("%d backlogs were taken back after 2.5 s, want 1", asked)
 	}
 }

@@ -120,7 +120,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		}
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
-	p.firstLeases.review(s, all, r.reportEvery(), r.backlogTime(), emit)
+	p.firstLeases.correctGuesses(s, all, r.reportEvery(), r.backlogTime(), emit)
 	p.reservers.begin(r)
 	p.pools.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()

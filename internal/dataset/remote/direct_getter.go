@@ -102,7 +102,7 @@ func (g *directGetter) send(ctx context.Context, key, etag string) (*http.Respon
 		if err != nil {
 			return nil, err
 		}
-		g.signer.sign(request, credentials, time.Now().Add(g.clockSkew))
+		g.signer.addSignature(request, credentials, time.Now().Add(g.clockSkew))
 	}
 	return g.client.Do(request)
 }

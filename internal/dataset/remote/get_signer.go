@@ -43,8 +43,8 @@ type getSigner struct {
 	text   []byte    // reused
 }
 
-// sign adds the date, the session token and the signature to a request whose Host and URL.RawPath are set.
-func (s *getSigner) sign(r *http.Request, credentials aws.Credentials, now time.Time) {
+// addSignature adds the date, the session token and the signature to a request whose Host and URL.RawPath are set.
+func (s *getSigner) addSignature(r *http.Request, credentials aws.Credentials, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mac == nil || s.second != now.Unix() || s.secret != credentials.SecretAccessKey {

@@ -41,7 +41,7 @@ func TestSignatureIsTheSDKs(t *testing.T) {
 		} {
 			now = now.Add(400 * time.Millisecond)
 			got, want := unsignedGet(key, i%2 == 0), unsignedGet(key, i%2 == 0)
-			signer.sign(got, credentials, now)
+			signer.addSignature(got, credentials, now)
 			if err := sdkSigner.SignHTTP(t.Context(), credentials, want, emptySHA256, "s3", signer.region, now); err != nil {
 				t.Fatal(err)
 			}
@@ -57,7 +57,7 @@ func BenchmarkSign(b *testing.B) {
 	b.Run("getSigner", func(b *testing.B) {
 		signer := getSigner{region: "eu-west-1"}
 		for b.Loop() {
-			signer.sign(r, credentials, time.Now())
+			signer.addSignature(r, credentials, time.Now())
 		}
 	})
 	b.Run("SDK", func(b *testing.B) {
