@@ -111,6 +111,14 @@ func (r *Result) addReason(text string) {
 	r.Reason += text
 }
 
+// addCause continues the reason with what has led to it. cause may be empty.
+func (r *Result) addCause(cause string) {
+	if r.Reason != "" && cause != "" {
+		r.Reason += ": "
+	}
+	r.Reason += cause
+}
+
 func (r *Result) succeeded() bool {
 	return r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !r.Lost && !r.Abandoned
 }

@@ -683,11 +683,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	if s.sock != nil {
 		s.sock.End(&merged)
 	}
-	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
-		if text := s.unreachableProgramRemark(c, r.Reason); text != "" {
-			r.Reason += ": " + text
-		}
-	}
+	r.addCause(s.unreachableProgramRemark(c, r))
 	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED || r.Outcome == volleyv1.Outcome_OUTCOME_REFUSED || r.Lost {
 		return
 	}
@@ -798,26 +794,24 @@ func (s *Slot) unreadableFileRemark(c *execution) string {
 	return ""
 }
 
-// unreachableProgramRemark names the directory that keeps the task's user from its program, such as /root
-// for a virtual environment that links to a Python there; empty: there is none.
-func (s *Slot) unreachableProgramRemark(c *execution, reason string) string {
-	denied := strings.Contains(reason, "permission denied") || strings.Contains(reason, "no such file")
-	if s.p.sandbox == nil || !c.ownDir || !denied || c.task.Image != nil {
+// unreachableProgramRemark names the directory that has kept the task's user from a program of its command, such as
+// /root for a virtual environment that links to a Python there; empty: there is none.
+func (s *Slot) unreachableProgramRemark(c *execution, r *Result) string {
+	denied := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && (r.ExitCode == exitNoProgram || r.ExitCode == exitNotFound) ||
+		r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED && (strings.Contains(r.Reason, "permission denied") || strings.Contains(r.Reason, "no such file"))
+	if !denied || s.p.sandbox == nil || !c.ownDir || s.spec.Container != nil {
 		return ""
 	}
 	info, err := os.Stat(c.dir)
 	if err != nil {
 		return ""
 	}
-	path := s.spec.Path
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(s.spec.Dir, path)
+	for _, path := range runner.ProgramsOf(s.spec.Dir, append([]string{s.spec.Path}, s.command.words()...)) {
+		if why := s.p.sandbox.opts.Unreadable(path, info); why != "" {
+			return why
+		}
 	}
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return ""
-	}
-	return s.p.sandbox.opts.Unreadable(real, info)
+	return ""
 }
 
 // bisectFailure reruns a failed fused task in halves, without telling the coordinator, until the records

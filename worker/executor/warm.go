@@ -222,6 +222,11 @@ func (x *warmTask) start() (err error) {
 	c := &w.exec
 	defer func() {
 		if err != nil {
+			var r Result
+			r.SetNotStarted(err)
+			if cause := s.unreachableProgramRemark(c, &r); cause != "" {
+				err = fmt.Errorf("%w: %s", err, cause)
+			}
 			s.cleanUpWarm(w, &x.report)
 		}
 	}()
@@ -387,12 +392,14 @@ const forever = 100 * 365 * 24 * time.Hour
 func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt time.Time) *processEnd {
 	s, t := x.slot, x.task
 	w.session.Halt()
+	end := &processEnd{probed: !probedAt.IsZero()}
+	end.setExit(&w.exit.Result)
+	end.addCause(s.unreachableProgramRemark(&w.exec, &end.Result)) // while its directory is there
 	s.cleanUpWarm(w, &x.report)
-	end := &processEnd{status: w.session.Status(), probed: !probedAt.IsZero()}
+	end.status = w.session.Status()
 	if took := int64(end.status.Since.Sub(x.probedSince)); end.probed && end.status.Holds == 0 && took > x.history.slowRow.Load() {
 		x.history.slowRow.Store(took) // if another slot overwrites it, that costs one more probe
 	}
-	end.setExit(&w.exit.Result)
 	end.Seq, end.Lost = w.exit.seq, w.exit.lost || w.waitErr != nil
 	x.addUsage(w.usage.update(w.exit.CPUTime, w.exit.PeakMemoryBytes))
 	switch st := &end.status; {

@@ -68,6 +68,27 @@ func shebang(path string) (interpreter, rest string) {
 	return interpreter, strings.Trim(rest, " \t")
 }
 
+// ProgramsOf returns the executable files among the first words of a command that runs in dir, and the interpreters of
+// those that are scripts, with all symbolic links resolved.
+func ProgramsOf(dir string, words []string) (programs []string) {
+	for _, word := range words[:min(len(words), maxCommandWords)] {
+		path := strings.Trim(word, `"'();`)
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(dir, path)
+		}
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
+			continue
+		}
+		interpreter, _ := shebang(path)
+		for _, program := range []string{path, interpreter} {
+			if resolved, err := filepath.EvalSymlinks(program); err == nil && program != "" {
+				programs = append(programs, resolved)
+			}
+		}
+	}
+	return programs
+}
+
 const crlfAdvice = "convert it with dos2unix, or sed -i 's/\\r$//'"
 
 // explainExecError says why an executable file could not be started. The text follows the
@@ -123,12 +144,14 @@ var interpreters = map[string]string{
 
 func usualInterpreter(name string) string { return interpreters[strings.ToLower(filepath.Ext(name))] }
 
+// maxCommandWords is how many words of a failed command are searched for the cause.
+const maxCommandWords = 32
+
 // WindowsScript looks among the words of a failed command for a script with CRLF line endings, and
 // returns a hint or "". When /usr/bin/env or a shell starts such a script, the error only says that a
 // correct-looking name does not exist.
 func WindowsScript(dir string, words []string) string {
-	const most = 32 // words that are looked at
-	for i, word := range words[:min(len(words), most)] {
+	for i, word := range words[:min(len(words), maxCommandWords)] {
 		if i > 0 && words[i-1] == "source" {
 			continue // /bin/sh has no such command, and fails before it reads the file
 		}
