@@ -191,7 +191,7 @@ func (d *drainer) passingTasks(j *state.Job, w *state.Worker) uint64 {
 // wait. w is some worker that it would fit on.
 func (d *drainer) newDrain(c *state.Class, w *state.Worker) (e drain, needed bool) {
 	amount := state.TaskAmount(c.Key.Shape, w)
-	if !slices.ContainsFunc(c.Contender().Line().Demands(), func(o *state.Demand) bool { return state.TaskAmount(o.Key.Shape, w) < amount }) {
+	if d.r.p.opts.NoDrains || !slices.ContainsFunc(c.Contender().Line().Demands(), func(o *state.Demand) bool { return state.TaskAmount(o.Key.Shape, w) < amount }) {
 		return e, false
 	}
 	e = drain{key: c.Key, class: c, num: w.Num, large: isLarge(c.Key.Shape, w), since: d.r.s.Now()}

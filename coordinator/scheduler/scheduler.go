@@ -24,6 +24,8 @@ type Options struct {
 	// Strict turns backfill off: no job passes one that finds no room. It exists for
 	// comparisons.
 	Strict bool
+	// NoDrains only keeps workers for the first owners in line, and empties none for them. It exists for comparisons.
+	NoDrains bool
 }
 
 func (o Options) withDefaults() Options {

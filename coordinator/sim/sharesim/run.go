@@ -23,6 +23,8 @@ type Options struct {
 	// FirstCome submits all jobs under one name, so that they are taken by age. The figures are still
 	// those of the true users.
 	FirstCome bool
+	// Scheduler has the options of the scheduler.
+	Scheduler scheduler.Options
 	// CheckpointEvery is how often tasks save their work; 0: never.
 	CheckpointEvery time.Duration
 	// FullPlanEvery is how often the scheduler looks at all workers. Default: one minute.
@@ -73,7 +75,7 @@ func Run(o Options) (Result, error) {
 	if o.Users < 1 || o.Days < 1 {
 		return Result{}, fmt.Errorf("%d users and %d days: want at least one of each", o.Users, o.Days)
 	}
-	r := &run{opts: o, state: state.New(), scheduler: scheduler.New(scheduler.Options{}), meter: newMeter(o.Users), jobs: map[uint64]*submitted{}}
+	r := &run{opts: o, state: state.New(), scheduler: scheduler.New(o.Scheduler), meter: newMeter(o.Users), jobs: map[uint64]*submitted{}}
 	if r.future = o.Jobs; r.future == nil {
 		r.future = Workload(o.Seed, o.Users, o.Days)
 	}

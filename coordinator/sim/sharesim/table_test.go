@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -35,7 +36,9 @@ type order struct {
 var (
 	firstCome = order{"first-come", Options{FirstCome: true, FullPlanEvery: 10 * time.Minute}}
 	fair      = order{"fair", Options{FullPlanEvery: 10 * time.Minute}}
-	reclaim   = order{"reclaim", Options{CheckpointEvery: 10 * time.Minute, Settings: []*journalv1.Entry{
+	// keptOnly is the rule of the model: the fair order with two kept workers.
+	keptOnly = order{"kept-only", Options{FullPlanEvery: 10 * time.Minute, Scheduler: scheduler.Options{NoDrains: true}}}
+	reclaim  = order{"reclaim", Options{CheckpointEvery: 10 * time.Minute, Settings: []*journalv1.Entry{
 		{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: &volleyv1.SharePolicy{ReclaimPools: []string{"*"}}}},
 	}}}
 )
@@ -60,13 +63,13 @@ func TestTable(t *testing.T) {
 		t.Skip("it takes minutes: use -full")
 	}
 	for _, users := range []int{2, 10, 100} {
-		for _, o := range []order{firstCome, fair, reclaim} {
+		for _, o := range []order{firstCome, keptOnly, fair, reclaim} {
 			t.Run(fmt.Sprintf("users=%d/%s", users, o.name), func(t *testing.T) {
 				t.Parallel()
 				r := o.measure(t, users, tableDays, tableSeeds)
 				fmt.Printf("%3d users, %-10s  %v\n", users, o.name, r)
-				if users == 100 && *firstSeed == 1 && o.name != firstCome.name {
-					checkHundredUsers(t, r, map[string]float64{fair.name: 155, reclaim.name: 70}[o.name])
+				if users == 100 && *firstSeed == 1 && (o.name == fair.name || o.name == reclaim.name) {
+					checkHundredUsers(t, r, map[string]float64{fair.name: 130, reclaim.name: 70}[o.name])
 				}
 				if users == 2 && o.name == fair.name {
 					checkTwoUsers(t, r)

@@ -181,7 +181,7 @@ func (g *generator) durations(tasks int, median time.Duration, sigma float64) []
 	ofJob := float64(median) * g.logNormal(sigma)
 	list := make([]time.Duration, tasks)
 	for i := range list {
-		list[i] = min(time.Duration(ofJob*g.logNormal(0.3)), day).Truncate(time.Second) + time.Second
+		list[i] = min(time.Duration(ofJob*g.logNormal(0.3)), day).Truncate(time.Millisecond) + time.Second
 	}
 	return list
 }
@@ -193,7 +193,7 @@ func (g *generator) arrival() time.Duration {
 		from, length = dayEnds, day-length
 	}
 	at := (from + time.Duration(g.rng.Int64N(int64(length)))) % day
-	return (time.Duration(g.rng.IntN(g.days))*day + at).Truncate(time.Second)
+	return (time.Duration(g.rng.IntN(g.days))*day + at).Truncate(time.Millisecond)
 }
 
 func (g *generator) logNormal(sigma float64) float64 { return math.Exp(sigma * g.rng.NormFloat64()) }
