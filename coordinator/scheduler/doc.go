@@ -40,7 +40,8 @@
 // lease is topped up when half of the backlog is used. No lease
 // gets more than its share of half of what is left in its class (guided self-scheduling,
 // Polychronopoulos and Kuck, 1987), down to one report interval of work. What an idle
-// worker could run is taken back from the backlog of others. A lease with devices runs one
+// worker could run is taken back from the backlog of others, and so is a backlog that has waited five times as long
+// as it should, since its tasks have turned long (slowLeases). A lease with devices runs one
 // task at a time; a worker has one for each set of devices, each with its own backlog. A map over objects in S3
 // has a backlog of one task for each slot however long they take, as long as there are enough for all workers.
 //

@@ -412,7 +412,7 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 			slots = min(lease.Parallel, slots+min(j.ConcurrencyLeft(), quota))
 		}
 	}
-	if fit == 0 && (lease == nil || !backlog) {
+	if fit == 0 && (lease == nil || !backlog || r.p.slowLeases.isSlow(lease)) {
 		return false
 	}
 	// Use all free slots in one grant: each grant costs a message.
@@ -481,7 +481,7 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 	for _, id := range w.Leases() {
 		l := r.s.Lease(id)
 		if j.MayExtend(l) && len(l.Devices()) > 0 && w.DevicesUsable(l) && l.Need() == j.Shape && l.Pool() == r.s.Pools().PoolOf(j) &&
-			(least == nil || l.Remaining() < least.Remaining()) {
+			!r.p.slowLeases.isSlow(l) && (least == nil || l.Remaining() < least.Remaining()) {
 			least = l
 		}
 	}
@@ -649,6 +649,7 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 		got += run.Count
 	}
 	op.Parallel = uint32(min(uint64(op.Parallel), have+got))
+	r.p.slowLeases.noteGrant(op.GetLeaseId())
 	r.emit(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: op}})
 	r.decisions++
 }

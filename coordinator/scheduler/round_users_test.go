@@ -216,7 +216,7 @@ func TestPlanSkipsJobsWithReadyTasks(t *testing.T) {
 		for _, w := range c.st.Workers() {
 			if c.st.Job(small).Ready() > 0 || c.st.Lease(w.Leases()[0]).Job != small {
 				c.finishFirst(w.Leases()[0], time.Millisecond)
-				c.settle()
+				c.plan(false) // full plans would let time pass, and take the backlogs back
 			}
 		}
 	}

@@ -68,6 +68,7 @@ type Scheduler struct {
 	preemptor    preemptor
 	prefetcher   prefetcher
 	firstLeases  firstLeases
+	slowLeases   slowLeases
 }
 
 // New returns a scheduler that knows nothing yet.
@@ -145,6 +146,9 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	}
 	p.pools.takeBackOutside(r)
 	backlogClaims{r}.takeBack()
+	if all {
+		p.slowLeases.takeBack(r)
+	}
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
 	p.prefetcher.plan(s, r.dirty, all, r.backlogTime(), emit)
