@@ -6,11 +6,16 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func newCancelCommand(a *app) *cobra.Command {
@@ -20,8 +25,11 @@ func newCancelCommand(a *app) *cobra.Command {
 		Use:   "cancel JOB...",
 		Short: "Cancel jobs",
 		Long: `Cancel jobs. Tasks that have not started fail. Running tasks finish, unless
---terminate stops them: SIGTERM, then SIGKILL after the job's grace period.`,
-		Example:           "  volley cancel 3 --terminate --reason 'wrong data set'",
+--terminate stops them: SIGTERM, then SIGKILL after the job's grace period.
+
+A name means the newest job of that name. To cancel many, list them with volley ls.`,
+		Example: "  volley cancel 3 --terminate --reason 'wrong data set'\n" +
+			"  volley cancel $(volley ls --user me --name 'sweep*' --limit 0 -o name)",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -33,59 +41,128 @@ func newCancelCommand(a *app) *cobra.Command {
 	return c
 }
 
+const (
+	// confirmCancelWithin is how long cancel waits for nodes to give back the tasks that they have not started.
+	confirmCancelWithin = 2 * time.Second
+	// describeBatch is how many jobs a coordinator describes in one call.
+	describeBatch = 1000
+)
+
+// runCancel cancels many jobs at once, since one after the other it would trail behind the workers that start
+// short ones. It goes on after an error.
 func runCancel(ctx context.Context, a *app, names []string, terminate bool, reason string) error {
 	return a.withSession(ctx, func(s *session) error {
 		ids, err := resolveJobIDs(ctx, s, a.err, "cancel", names)
 		if err != nil {
 			return err
 		}
-		// Cancel the remaining jobs even after an error.
-		var errs error
-		for _, id := range ids {
-			err := cancelOne(ctx, a.out, s, id, reason, terminate)
-			if err == nil {
-				continue
-			}
-			if errs != nil {
-				a.printError(a.err, exitStatus(ctx, err), err)
-				continue
-			}
-			errs = err
+		before, err := describeByID(ctx, s, ids)
+		if err != nil {
+			return err
 		}
-		return errs
+		do := s.Cancel
+		if terminate {
+			do = s.Terminate
+		}
+		errs := callConcurrently(len(ids), func(i int) error {
+			if client.Terminal(before[ids[i]].GetState()) {
+				return nil
+			}
+			return do(ctx, ids[i], reason)
+		})
+		var cancelled []string
+		for i, id := range ids {
+			if errs[i] == nil {
+				cancelled = append(cancelled, id)
+			}
+		}
+		after := awaitConfirmation(ctx, s, cancelled)
+		var first error
+		for i, id := range ids {
+			switch {
+			case errs[i] == nil:
+				fmt.Fprintf(a.out, "job %s %s\n", id, describeCancel(before[id], after[id], terminate))
+			case first == nil:
+				first = errs[i]
+			default:
+				a.printError(a.err, exitStatus(ctx, errs[i]), errs[i])
+			}
+		}
+		noteNamesakes(ctx, a.err, s, names, ids)
+		return first
 	})
 }
 
-func cancelOne(ctx context.Context, stdout io.Writer, s *session, id, reason string, terminate bool) error {
-	d, err := s.Job(ctx, client.Ref{ID: id})
-	if err != nil {
-		return err
+// noteNamesakes says if the caller has more jobs of a name that have not ended, since a name means only one.
+func noteNamesakes(ctx context.Context, stderr io.Writer, s *session, names, ids []string) {
+	for i, name := range names {
+		if name == ids[i] {
+			continue
+		}
+		for job, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, Mine: true, States: unfinishedStates}) {
+			if err != nil {
+				return // it is only a hint
+			}
+			if !job.GetCancelled() {
+				fmt.Fprintf(stderr, "more of your jobs are called %q and have not ended: `volley cancel --help` shows how to cancel all\n", name)
+				break
+			}
+		}
 	}
-	// Not an error: the job has ended, which is what was asked for.
-	if client.Terminal(d.Job.State) {
-		fmt.Fprintf(stdout, "job %s has already ended: %s\n", id, render.Enum(d.Job.State))
-		return nil
-	}
-	do, done := s.Cancel, "cancelled"
-	if terminate {
-		do, done = s.Terminate, "terminated"
-	}
-	if err := do(ctx, id, reason); err != nil {
-		return err
-	}
-	fmt.Fprintf(stdout, "job %s %s%s\n", id, done, stillRunningHint(ctx, s, id, terminate))
-	return nil
 }
 
-// stillRunningHint points to --terminate if a cancel has left tasks running.
-func stillRunningHint(ctx context.Context, s *session, id string, terminate bool) string {
-	d, err := s.Job(ctx, client.Ref{ID: id})
-	if err != nil || terminate {
-		return ""
+// describeByID returns the jobs that the coordinator knows; with an error, those that it has got so far.
+func describeByID(ctx context.Context, s *session, ids []string) (map[string]*volleyv1.Job, error) {
+	jobs := make(map[string]*volleyv1.Job, len(ids))
+	for batch := range slices.Chunk(ids, describeBatch) {
+		details, err := s.Describe(ctx, false, batch...)
+		if err != nil {
+			return jobs, err
+		}
+		for _, d := range details {
+			jobs[d.GetJob().GetId()] = d.GetJob()
+		}
 	}
-	n := d.Job.GetCounts().GetRunning()
-	if n == 0 {
-		return ""
+	return jobs, nil
+}
+
+// unconfirmedTasks counts the tasks of a cancelled job that a node still has and could start. job may be nil.
+func unconfirmedTasks(job *volleyv1.Job) uint64 {
+	return job.GetCounts().GetRunnable() + job.GetCounts().GetStarting()
+}
+
+// awaitConfirmation returns cancelled jobs once they have no unconfirmedTasks, or after confirmCancelWithin. Those
+// that it could not ask about are missing: they are cancelled all the same.
+func awaitConfirmation(ctx context.Context, s *session, ids []string) map[string]*volleyv1.Job {
+	jobs, deadline := map[string]*volleyv1.Job{}, time.Now().Add(confirmCancelWithin)
+	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		latest, err := describeByID(ctx, s, ids)
+		maps.Copy(jobs, latest)
+		ids = slices.DeleteFunc(ids, func(id string) bool { return unconfirmedTasks(latest[id]) == 0 })
+		if err != nil || len(ids) == 0 || time.Now().After(deadline) || clock.Sleep(ctx, pause) != nil {
+			return jobs
+		}
 	}
-	return fmt.Sprintf("; %s still running: `volley cancel --terminate %s` stops running tasks", render.Plural(n, "task"), id)
+}
+
+// describeCancel says what a cancel has done to a job. after is nil if that is not known.
+func describeCancel(before, after *volleyv1.Job, terminate bool) string {
+	// Not an error: the job has ended, which is what was asked for.
+	if client.Terminal(before.GetState()) {
+		return "has already ended: " + render.Enum(before.GetState())
+	}
+	if after.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+		return "has already ended: " + render.Enum(after.GetState())
+	}
+	text := "cancelled"
+	if terminate {
+		text = "terminated"
+	}
+	if n := unconfirmedTasks(after); n > 0 {
+		text += fmt.Sprintf("; %s may still start, on a node that has not confirmed this yet", render.Plural(n, "task"))
+	}
+	if n := after.GetCounts().GetRunning(); n > 0 && !terminate {
+		text += fmt.Sprintf("; %s still running: `volley cancel --terminate %s` stops running tasks", render.Plural(n, "task"), after.GetId())
+	}
+	return text
 }

@@ -74,7 +74,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		forPeople := format == render.FormatTable || format == render.FormatWide
 		more := false
 		defer func() {
-			if more && forPeople {
+			if more { // also for a script: `cancel $(volley ls -o name)` would miss the rest without a word
 				fmt.Fprintf(a.err, "there are more than these %d: --limit 0 lists all\n", o.limit)
 			}
 		}()

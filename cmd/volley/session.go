@@ -13,6 +13,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -166,12 +168,17 @@ func (s *session) deleteJobs(ctx context.Context, jobs []*volleyv1.Job) error {
 
 // resolveJobIDs resolves names of whole jobs.
 func resolveJobIDs(ctx context.Context, s *session, stderr io.Writer, verb string, names []string) ([]string, error) {
+	refs, notes := make([]client.Ref, len(names)), make([]strings.Builder, len(names))
+	errs := callConcurrently(len(names), func(i int) (err error) {
+		refs[i], err = resolveJob(ctx, s, &notes[i], names[i])
+		return err
+	})
 	var ids []string
-	for _, name := range names {
-		ref, err := resolveJob(ctx, s, stderr, name)
-		if err != nil {
-			return nil, err
+	for i, name := range names {
+		if fmt.Fprint(stderr, notes[i].String()); errs[i] != nil {
+			return nil, errs[i]
 		}
+		ref := refs[i]
 		if ref.Rank {
 			return nil, usagef("job %q: the ranks of a multi-node job belong together: %s takes the whole job, as in %s", name, verb, ref.ID)
 		}
@@ -181,6 +188,24 @@ func resolveJobIDs(ctx context.Context, s *session, stderr io.Writer, verb strin
 		ids = append(ids, ref.ID)
 	}
 	return ids, nil
+}
+
+// concurrentCalls is how many calls a command makes at once, so that the coordinator journals them together.
+const concurrentCalls = 64
+
+// callConcurrently calls f with each number below n, and returns the error of each.
+func callConcurrently(n int, f func(i int) error) []error {
+	errs := make([]error, n)
+	var group errgroup.Group
+	group.SetLimit(concurrentCalls)
+	for i := range n {
+		group.Go(func() error {
+			errs[i] = f(i)
+			return nil
+		})
+	}
+	_ = group.Wait() // the errors are in errs
+	return errs
 }
 
 // unfinishedStates are the states of a job that has not ended.

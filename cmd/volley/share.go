@@ -41,7 +41,8 @@ which they get CPUs next.
   CPUS   what their tasks hold now; memory counts where it is the larger part of a node
   USED   past use as time on one CPU, after decay
   RATIO  that use as a multiple of an equal share, by weight
-  NEXT   the place in line, if tasks wait that no quota holds back
+  NEXT   the place in line, if tasks wait that no quota holds back; short tasks that
+         a worker has been given ahead are not WAITING any more
 
 Tasks with GPUs are counted apart, in the GPU columns.`,
 		Args: cobra.NoArgs,

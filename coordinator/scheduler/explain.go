@@ -43,6 +43,11 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		explainMultiNode(s, j, task, h, r)
 		return r
 	}
+	if (r.State == volleyv1.JobState_JOB_STATE_RUNNABLE || r.State == volleyv1.JobState_JOB_STATE_STARTING) && j.Proto().GetCancelled() {
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
+		r.Reason = what + " was cancelled, which its node has not confirmed yet; until then it may still start there"
+		return r
+	}
 	switch r.State {
 	case volleyv1.JobState_JOB_STATE_SUCCEEDED:
 		r.Reason = what + " has succeeded"
