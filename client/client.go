@@ -965,6 +965,13 @@ func (c *Client) RemoveNode(ctx context.Context, node string) (*volleyv1.Node, e
 	return r.GetNode(), err
 }
 
+// ForceRemoveNode is RemoveNode also for a node that is disconnected. Its tasks are queued again at once, and
+// may run twice if its worker still runs.
+func (c *Client) ForceRemoveNode(ctx context.Context, node string) (*volleyv1.Node, error) {
+	r, err := call(ctx, c, "remove node "+node, c.nodes.RemoveNode, &volleyv1.RemoveNodeRequest{Node: node, Force: true})
+	return r.GetNode(), err
+}
+
 // Devices lists the devices of a node, given by name or id, or of all nodes if
 // node is empty, with their activity in the last second.
 func (c *Client) Devices(ctx context.Context, node string) ([]*volleyv1.DeviceInfo, error) {

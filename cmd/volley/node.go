@@ -160,22 +160,32 @@ func awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, er
 }
 
 func newNodeRmCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	c := &cobra.Command{
 		Use:   "rm NODE...",
 		Short: "Remove a node that is lost or has left",
 		Long: `Remove nodes that are LOST or LEFT; this also happens automatically after a week.
 Other nodes are refused: drain them and stop their worker first.
+
+After a restart of the coordinator, a DISCONNECTED node keeps its tasks for ten minutes.
+If its machine is gone, --force removes it and queues them again at once.
 
 Records of the tasks that ran there are kept. If the worker returns, its node is
 added again, without its drain.`,
 		Example: "  volley node rm gpu-3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
-				_, err := s.RemoveNode(ctx, name)
+				remove := s.RemoveNode
+				if force {
+					remove = s.ForceRemoveNode
+				}
+				_, err := remove(ctx, name)
 				return "is removed", err
 			})
 		},
 	}
+	c.Flags().BoolVar(&force, "force", false, "also remove a DISCONNECTED node; if its worker still runs, tasks may run twice")
+	return c
 }
 
 // forEachNode applies an action to every node, and continues after errors.

@@ -38,6 +38,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var asked []string // limits from which running tasks may request permits
 	var id string
 	var places []waitingNode
+	var hasUnstarted bool
 	var imageWait *volleyv1.ImageWait
 	var question starttime.Question
 	whole := false
@@ -56,8 +57,8 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			if rightsOf(ctx).accessTo(st, j) == seeJob {
 				redactExplanation(out, j, task)
 			}
-			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), task == nil
-			if j.Counts().GetStarting() > 0 {
+			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
+			if hasUnstarted = j.Counts().GetStarting() > 0; hasUnstarted {
 				limits = j.Spec.GetLimits()
 			}
 			asked = nil
@@ -85,9 +86,12 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	e.explainIdleGPUs(out, held)
 	e.explainStoreWait(out, starting)
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
-		e.explainFullDisk(out, "job "+id, places)
+		if hasUnstarted {
+			e.explainFullDisk(out, "job "+id, places)
+		}
 		explainImageWait(out, "job "+id, imageWait, time.Now())
 	}
+	e.explainDisconnected(out, places)
 	return out, nil
 }
 
@@ -244,25 +248,35 @@ func (e *explainer) explainStoreWait(out *volleyv1.ExplainJobResponse, starting 
 // maxWaitingNodes bounds the nodes of a job that one explanation inspects.
 const maxWaitingNodes = 1000
 
-// waitingNode is a node with tasks of a job that it has not started yet.
+// waitingNode is a node with tasks of a job.
 type waitingNode struct {
 	worker uint32
 	name   string
 }
 
-// waitingNodes returns the job's nodes if any of its tasks is starting.
-func waitingNodes(st *state.State, j *state.Job) (list []waitingNode) {
-	if c := j.Counts(); c.GetStarting() == 0 {
-		return nil
-	}
+// nodesOfLeases returns the nodes that hold tasks of the job, or the given task.
+func nodesOfLeases(st *state.State, j *state.Job, task *uint64) (list []waitingNode) {
 	for _, id := range j.Leases() {
 		if len(list) == maxWaitingNodes {
 			break
 		}
-		w := st.Lease(id).Worker
-		list = append(list, waitingNode{w, st.Worker(w).Name()})
+		if l := st.Lease(id); task == nil || l.Holds(*task) {
+			list = append(list, waitingNode{l.Worker, st.Worker(l.Worker).Name()})
+		}
 	}
 	return list
+}
+
+// explainDisconnected adds that a node with tasks of the job has no connection, if there is one. Its tasks
+// neither move nor end until it is back or lost.
+func (e *explainer) explainDisconnected(out *volleyv1.ExplainJobResponse, places []waitingNode) {
+	for _, p := range places {
+		if connected, _ := e.workers.LastHeard(p.worker); !connected {
+			out.Reason += fmt.Sprintf("; node %s is disconnected, and keeps its tasks until it is back or counts as lost", p.name)
+			out.Remedy = fmt.Sprintf("start its worker again; if its machine is gone, `volley node rm --force %s` queues its tasks again at once", p.name)
+			return
+		}
+	}
 }
 
 // explainFullDisk adds that tasks are waiting for disk space on their node, if

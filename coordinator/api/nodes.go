@@ -79,10 +79,33 @@ func (s *nodeService) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRe
 	if err != nil {
 		return nil, err
 	}
+	if node.GetState() == volleyv1.NodeState_NODE_STATE_DISCONNECTED {
+		if !req.GetForce() {
+			return nil, toStatus(fmt.Errorf("node %q: %w: its worker may come back: stop the worker first, or if its machine is gone, use `volley node rm --force`",
+				node.GetName(), state.ErrConflict))
+		}
+		if err := s.declareLost(ctx, id); err != nil {
+			return nil, toStatus(err)
+		}
+	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: []string{id}}}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.RemoveNodeResponse{Node: node}, nil
+}
+
+// declareLost queues the tasks of a node again without waiting for its worker to return.
+func (s *nodeService) declareLost(ctx context.Context, id string) error {
+	lost := &journalv1.WorkerLost{NodeId: id, AtMs: time.Now().UnixMilli()}
+	err := s.engine.View(ctx, func(st *state.State) {
+		if w := st.WorkerByNode(id); w != nil {
+			lost.Epoch = w.Epoch
+		}
+	})
+	if err == nil {
+		_, err = s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: lost}})
+	}
+	return err
 }
 
 // maxPreemptMS is longer than any cloud's preemption notice.

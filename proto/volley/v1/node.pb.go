@@ -499,8 +499,11 @@ func (x *ResumeNodeResponse) GetNode() *Node {
 }
 
 type RemoveNodeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Also remove a node that is disconnected: its tasks are queued again at once.
+	// If its worker still runs, they may run twice.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,6 +543,13 @@ func (x *RemoveNodeRequest) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *RemoveNodeRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type RemoveNodeResponse struct {
@@ -617,9 +627,10 @@ const file_volley_v1_node_proto_rawDesc = "" +
 	"\x11ResumeNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"9\n" +
 	"\x12ResumeNodeResponse\x12#\n" +
-	"\x04node\x18\x01 \x01(\v2\x0f.volley.v1.NodeR\x04node\"'\n" +
+	"\x04node\x18\x01 \x01(\v2\x0f.volley.v1.NodeR\x04node\"=\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\"9\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"9\n" +
 	"\x12RemoveNodeResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.volley.v1.NodeR\x04node2\xfa\x03\n" +
 	"\vNodeService\x12K\n" +
