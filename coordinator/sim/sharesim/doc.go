@@ -17,7 +17,7 @@
 //
 //	        waits         small   Jain   CPUs, GPUs used
 //	model   3.1 h, 8.9 h  14.6 h  0.537  86.3, 88.2 %
-//	here    2.7 h, 7.5 h  15.1 h  0.524  84.7, 88.3 %
+//	here    2.8 h, 7.9 h  15.2 h  0.526  84.7, 88.1 %
 //
 // Other seeds move what is used by several points, since it depends on how much comes on the last day.
 // So orders are to be compared on the same seeds.
@@ -29,7 +29,8 @@
 //   - A wait is a time in which a user has work and nothing running. Each user has the mean of their
 //     waits, and the figures are the median and the 95th percentile of the users. A job that starts at once
 //     does not count, except in the figures "with zeros": the model's description allows both readings.
-//     The first is the main one, since it is the one that was matched with the model.
+//     The first is the one that was matched with the model. The second is what a cluster would show, where every start
+//     takes some milliseconds.
 //   - Small is the 95th percentile of the time from the submit of a small job to its first start. A user's
 //     jobs go by age, so it is mostly the time behind their own sweeps; "first" leaves those jobs out.
 //   - Whole node is the longest that such a job was its user's oldest waiting one, and started nothing.
@@ -40,7 +41,9 @@
 //
 // # The median wait
 //
-// The model's fair order had a median wait of 70 s, which this one reaches only with zeros or with reclaim.
+// The model's fair order had a median wait of 70 s, which this one reaches only with zeros or with reclaim. The workload
+// here is harder in that respect: the model's own rule (scheduler.Options.NoDrains) misses 70 s in both readings.
+//
 // About half of the users have only waits of seconds for CPUs and a few for a GPU. The median lies at the edge of
 // that half, and moves by 20 s with any change. Two kinds of wait make it: a whole node takes about 15 minutes to
 // empty, and when all 32 GPUs are busy, one comes free only about every six minutes. The small jobs that wait for it
