@@ -97,3 +97,27 @@ func TestLeaseThatGetsOnIsNotSlow(t *testing.T) {
 		}
 	}
 }
+
+// One process has tasks 2 to 5 and goes on, so the lease keeps both slots when the other process ends.
+func TestSlowLeaseWithFusedTasksGoesOn(t *testing.T) {
+	t.Parallel()
+	c := &shortJobs{cluster: newCluster(t, Options{}), t: t, now: 1}
+	c.connect("a", 2, 1)
+	c.must(&journalv1.Entry{TimeMs: c.now, Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1000, Array: true, Spec: fitSpec()}}})
+	c.plan(false)
+	c.finish("a", c.leases("a", false)[0].ID, 0, 2, 10*time.Millisecond)
+	c.plan(false)
+	l := c.leases("a", false)[0]
+	c.report("a", &volleyv1.LeaseReport{LeaseId: l.ID, Started: []uint64{2, 8}})
+	for range plansUntilSlow {
+		c.plan(true)
+	}
+	c.report("a", &volleyv1.LeaseReport{LeaseId: l.ID, Returned: []uint64{10, l.AskedBack()}})
+	if c.plan(true); l.Remaining() != 8 {
+		t.Fatalf("the lease has %d tasks, want the 8 that run", l.Remaining())
+	}
+	c.finish("a", l.ID, 6, 4, 10*time.Millisecond)
+	if c.plan(false); l.Remaining() == l.Running() {
+		t.Error("the slot whose process has ended gets no tasks")
+	}
+}
