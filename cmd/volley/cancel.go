@@ -56,6 +56,7 @@ func runCancel(ctx context.Context, a *app, names []string, terminate bool, reas
 		if err != nil {
 			return err
 		}
+		ids = withoutRepeats(ids)
 		before, err := describeByID(ctx, s, ids)
 		if err != nil {
 			return err
@@ -82,21 +83,37 @@ func runCancel(ctx context.Context, a *app, names []string, terminate bool, reas
 			switch {
 			case errs[i] == nil:
 				fmt.Fprintf(a.out, "job %s %s\n", id, describeCancel(before[id], after[id], terminate))
+			case ctx.Err() != nil:
 			case first == nil:
 				first = errs[i]
 			default:
 				a.printError(a.err, exitStatus(ctx, errs[i]), errs[i])
 			}
 		}
-		noteNamesakes(ctx, a.err, s, names, ids)
+		if ctx.Err() != nil {
+			fmt.Fprintln(a.err, "more jobs than those listed may have been cancelled: run the command again to be sure of all")
+			return ctx.Err()
+		}
+		noteNamesakes(ctx, a.err, s, withoutRepeats(names), before)
 		return first
 	})
 }
 
+// withoutRepeats returns the first of equal words, in their order.
+func withoutRepeats(words []string) []string {
+	seen := make(map[string]bool, len(words))
+	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
+		repeated := seen[word]
+		seen[word] = true
+		return repeated
+	})
+}
+
 // noteNamesakes says if the caller has more jobs of a name that have not ended, since a name means only one.
-func noteNamesakes(ctx context.Context, stderr io.Writer, s *session, names, ids []string) {
-	for i, name := range names {
-		if name == ids[i] {
+// Arguments that are the ids of jobs in byID are no names.
+func noteNamesakes(ctx context.Context, stderr io.Writer, s *session, names []string, byID map[string]*volleyv1.Job) {
+	for _, name := range names {
+		if byID[name] != nil {
 			continue
 		}
 		for job, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, Mine: true, States: unfinishedStates}) {
@@ -135,6 +152,8 @@ func unconfirmedTasks(job *volleyv1.Job) uint64 {
 // that it could not ask about are missing: they are cancelled all the same.
 func awaitConfirmation(ctx context.Context, s *session, ids []string) map[string]*volleyv1.Job {
 	jobs, deadline := map[string]*volleyv1.Job{}, time.Now().Add(confirmCancelWithin)
+	ctx, cancel := context.WithTimeout(ctx, 2*confirmCancelWithin) // a call would wait for a coordinator that has died
+	defer cancel()
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		latest, err := describeByID(ctx, s, ids)
 		maps.Copy(jobs, latest)

@@ -273,7 +273,7 @@ func (e *explainer) explainDisconnected(out *volleyv1.ExplainJobResponse, places
 	for _, p := range places {
 		if connected, _ := e.workers.LastHeard(p.worker); !connected {
 			out.Reason += fmt.Sprintf("; node %s is disconnected, and keeps its tasks until it is back or counts as lost", p.name)
-			out.Remedy = fmt.Sprintf("start its worker again; if its machine is gone, `volley node rm --force %s` queues its tasks again at once", p.name)
+			out.Remedy = fmt.Sprintf("start its worker again; if its machine is gone, `volley node rm --force %s` frees its tasks at once", p.name)
 			return
 		}
 	}
