@@ -73,7 +73,18 @@ func (f folder) exists(name string) bool {
 func (f folder) left(t *testing.T) {
 	t.Helper()
 	waittest.Until(t, "end of the last process", func() bool {
-		return !f.exists(".volley/endpoint.json") && !f.exists(".volley/worker/running")
+		return !f.hasBackgroundProcess() && !f.exists(".volley/endpoint.json") && !f.exists(".volley/worker/running")
+	})
+}
+
+// hasBackgroundProcess reports whether a background process of the folder is alive. The folder's
+// files do not show one that still waits for the handover. It is false without /proc.
+func (f folder) hasBackgroundProcess() bool {
+	arguments := []byte("\x00background\x00--dir\x00" + filepath.Join(f.dir, ".volley") + "\x00")
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
+	return slices.ContainsFunc(files, func(file string) bool {
+		b, err := os.ReadFile(file)
+		return err == nil && bytes.Contains(b, arguments)
 	})
 }
 
