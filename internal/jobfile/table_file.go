@@ -41,6 +41,8 @@ type tableFile struct {
 	kinds    [sharding.MaxParams]cellKinds // of a CSV file, by column
 	// lastRow is the last row, from 1, that has the column.
 	lastRow [sharding.MaxParams]int
+	// warnings has at most one, for the first cell that a program may misread.
+	warnings []table.Warning
 }
 
 type columnCell struct {
@@ -66,7 +68,7 @@ func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*vo
 		record, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			points, err := t.finish()
-			return points, r.Warnings(), err
+			return points, append(r.Warnings(), t.warnings...), err
 		}
 		if err != nil {
 			return nil, nil, err
@@ -152,6 +154,9 @@ func (t *tableFile) value(column int, f table.Field, delimited bool) *volleyv1.V
 		var kind cellKinds
 		v, kind = cellValue(text)
 		t.kinds[column] |= kind
+		if kind == labelCell|wordCell && len(t.warnings) == 0 {
+			t.warnOfDecimalComma(f.Name, text)
+		}
 	} else {
 		v = typedValue(f.Kind, text)
 	}
@@ -159,6 +164,23 @@ func (t *tableFile) value(column int, f table.Field, delimited bool) *volleyv1.V
 		t.interned[columnCell{column, f.Kind, text}] = v
 	}
 	return v
+}
+
+// warnOfDecimalComma warns of a cell such as 0,001, which C's atof and awk read as 0. Spreadsheets write
+// those only with another delimiter; in quotes between commas it is more likely a list.
+func (t *tableFile) warnOfDecimalComma(column, cell string) {
+	delimiter := t.reader.Dialect().Delimiter()
+	if delimiter == ',' || strings.Count(cell, ",") != 1 {
+		return
+	}
+	hint := "if that is a decimal comma, save the file with decimal points"
+	if delimiter != 0 { // 0: the file has one column
+		hint += fmt.Sprintf("; if not, write `delimiter: %q`", string(delimiter))
+	}
+	t.warnings = append(t.warnings, table.Warning{Key: "delimiter", Error: table.Error{
+		Name: t.name, Line: t.reader.Line(), Hint: hint,
+		Msg: fmt.Sprintf("%s: tasks get %q as text, with its comma", clip(column, 60), clip(cell, 60)),
+	}})
 }
 
 func (t *tableFile) finish() (*volleyv1.Table, error) {

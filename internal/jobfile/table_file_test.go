@@ -171,3 +171,22 @@ func TestTableCellsInCommands(t *testing.T) {
 		})
 	}
 }
+
+func TestPointsWithDecimalCommas(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"lr;batch\n1;32\n0,01;64\n0,1;8\n": `t.csv:3: lr: tasks get "0,01" as text, with its comma`,
+		"lr\n0,01\n0,1\n":                  `t.csv:2: lr: tasks get "0,01" as text, with its comma`,
+		"lr;batch\n0.01;64\n":              "",
+		"layers;batch\n64,32,16;8\n":       "",
+		"layers,batch\n\"64,32\",8\n":      "",
+	} {
+		_, warnings, err := readPointsFile(t.Context(), table.Source{Name: "t.csv", Data: strings.NewReader(text), Size: int64(len(text))}, table.Options{})
+		if err != nil {
+			t.Fatalf("%q: %v", text, err)
+		}
+		if len(warnings) != min(1, len(want)) || want != "" && !strings.Contains(warnings[0].Error.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, warnings, want)
+		}
+	}
+}

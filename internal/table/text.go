@@ -24,6 +24,10 @@ type textReader struct {
 	warnings []Warning
 	// header is set until a row repeats it; nil after Reopen, when nobody asks for warnings.
 	header []byte
+	// findsTotals is set by Open for a table with a header. totalsLine is then the line of the last row
+	// if that looks like totals, else 0.
+	findsTotals bool
+	totalsLine  int64
 
 	// checked: the file has been read whole before, without an error.
 	checked bool
@@ -209,6 +213,9 @@ func (t *textReader) nextRow() ([]byte, error) {
 	for {
 		row, cells, err := t.cutRow()
 		if err != nil {
+			if errors.Is(err, io.EOF) {
+				warnOfTotals(t)
+			}
 			return nil, err
 		}
 		if d.syntax.isBlank(row) && (len(d.names) != 1 || cells > 1) {
@@ -221,6 +228,9 @@ func (t *textReader) nextRow() ([]byte, error) {
 			t.header = nil
 			t.warn("header", "this row repeats the header, and runs as a record",
 				"if files were joined, remove it, or name them by a glob with `format`; if it is a record, write `header: true`")
+		}
+		if t.totalsLine = 0; t.findsTotals && isTotalsRow(d.syntax, row) {
+			t.totalsLine = t.line()
 		}
 		if cells == d.columns && d.allowsCells(cells) {
 			return row, nil

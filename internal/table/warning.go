@@ -23,6 +23,12 @@ const headerHint = "if it is a record, write `header: false`; if not, `header: t
 var (
 	digitRun  = lazyregexp.New(`[0-9]+`)
 	extension = lazyregexp.New(`[^.]\.[a-zA-Z][a-zA-Z0-9]{1,4}$`)
+	// missingValue is what programs write for an empty cell.
+	missingValue = lazyregexp.New(`(?i)^(n/?a|null|none|#n/a)$`)
+	// totalsLabel is the first cell of the last row in English and German spreadsheets. "sum" is a common parameter value.
+	totalsLabel = lazyregexp.New(`^((?i:(grand )?totals?)|Sum|SUM|Summe|Gesamt(ergebnis)?):?["\t,;|]`)
+	// amount is a number as a spreadsheet shows it, with separators and a currency or percent sign.
+	amount = lazyregexp.New(`^[^\pL]*[0-9][^\pL]*$`)
 	// pandasObject is how to_json begins with orient="split" and "table" (pandas 3.1).
 	pandasObject = lazyregexp.New(`^\{"columns":\[.*?\],"(index|data)":\[|^\{"schema":\{"fields":\[`)
 )
@@ -46,6 +52,71 @@ func warnOfHeader(t *textReader, s sample, header []string) {
 			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed))
 	case isLikeRecords(header, columns):
 		t.warn("header", "the first row of the table looks like the others, but is read as its header and does not run", headerHint)
+	case len(header) > 1 && hasUnitsRow(s, columns):
+		t.warn("header", "the row below this header looks like units, but runs as a record",
+			fmt.Sprintf("if it is no record, name the columns with `header: [a, b, …]` and write `skip: %d`; if it is one, `header: true`", t.passed+1))
+	}
+}
+
+// hasUnitsRow reports whether the first row below the header has words only above columns of numbers, and no number.
+// columns has the values of the first rows, without empty cells.
+func hasUnitsRow(s sample, columns [][]string) (found bool) {
+	if len(s.rows) == 0 {
+		return false
+	}
+	cells := s.syntax.split(s.rows[0].text)
+	for i, cell := range cells[:min(len(cells), len(columns))] {
+		switch cell = strings.TrimSpace(cell); {
+		case cell != "" && isNamedNumbers(columns[i]) && !missingValue.MatchString(cell):
+			found = true
+		case cell != "" && cell != "-":
+			return false
+		}
+	}
+	return found
+}
+
+// warnOfSpaces warns if a space follows each delimiter of the header, and one of the first row.
+func warnOfSpaces(t *textReader, s sample, header []string) {
+	spaced := func(cell string) bool { return strings.HasPrefix(cell, " ") && strings.TrimSpace(cell) != "" }
+	// Programs read numbers right with a space before them.
+	spacedText := func(cell string) bool { return spaced(cell) && !isNumber(cell) }
+	if len(s.rows) > 0 && every(header[1:], spaced) && slices.ContainsFunc(s.syntax.split(s.rows[0].text), spacedText) {
+		t.warn("delimiter", "the space after each delimiter is part of the next cell's text",
+			fmt.Sprintf("remove these spaces from the file; to keep them, write `delimiter: %q`", string(s.syntax.delimiter)))
+	}
+}
+
+// isTotalsRow reports whether a row has a word such as Total, and else only numbers and empty cells. It
+// runs for every row of a table, so the first letters rule out most.
+func isTotalsRow(syntax rowSyntax, row []byte) bool {
+	start := 0
+	for start < len(row) && (row[start] == syntax.delimiter || row[start] == '"') {
+		start++
+	}
+	if len(row) < start+3 {
+		return false
+	}
+	switch string(row[start : start+3]) {
+	case "Tot", "TOT", "tot", "Gra", "GRA", "Sum", "SUM", "Ges":
+	default:
+		return false
+	}
+	if !totalsLabel.Match(row[start:min(len(row), start+len("Gesamtergebnis:,"))]) {
+		return false
+	}
+	cells := slices.DeleteFunc(syntax.split(row), func(cell string) bool { return strings.TrimSpace(cell) == "" })
+	return every(cells[1:], func(cell string) bool { return amount.MatchString(cell) })
+}
+
+// warnOfTotals is called at the end of a table, and warns if its last row looked like totals.
+func warnOfTotals(t *textReader) {
+	if t.totalsLine > 0 {
+		t.warnings = append(t.warnings, Warning{Error{
+			Name: t.in.src.Name, Line: t.totalsLine, Msg: "the last row looks like totals, but runs as a record",
+			Hint: "remove it from the file; if it is a record, write `header: true`",
+		}, "header"})
+		t.totalsLine = 0
 	}
 }
 
