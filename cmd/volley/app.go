@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -42,6 +43,8 @@ type app struct {
 	verbose     bool
 
 	signals signalHandler
+	// unseenGPUs warns of them once, although a command may open several workers.
+	unseenGPUs sync.Once
 }
 
 // newApp returns an app with the streams and the environment of this process.
@@ -309,7 +312,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 		return nil, err
 	}
 	if n.devices == nil {
-		n.devices = driverDevices
+		n.devices = driverDevices(a.warnOfUnseenGPUs)
 	}
 	store, err := embeddedStore(ctx, a, n)
 	if err != nil {
@@ -338,6 +341,11 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 		a.signals.working.Store(&localWorker{in, n})
 	}
 	return &session{Client: in.Client(), embedded: in, tempDir: temporary, reopen: a.openSession}, nil
+}
+
+// warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.
+func (a *app) warnOfUnseenGPUs(warning string) {
+	a.unseenGPUs.Do(func() { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), warning) })
 }
 
 // warnOwnerUnresponsive explains the wait while the directory's owner does not answer.

@@ -61,6 +61,9 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	if err != nil {
 		return err
 	}
+	if devices == nil {
+		devices = driverDevices(a.warnOfUnseenGPUs)
+	}
 	dir, err := a.stateDir(true)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -154,11 +155,11 @@ func parseLabels(list []string) ([]*volleyv1.Label, error) {
 
 const fakeGPUsHelp = "simulate the GPUs described in this `file`, to try scheduling without hardware"
 
-// findDevices returns the source of a worker's GPUs: the driver, or a file of fake GPUs, which is
-// read now so that its errors come first.
+// findDevices returns the source of a worker's GPUs from a file of fake GPUs, which is read now so that its errors
+// come first. Without a file it returns nil, which stands for driverDevices.
 func findDevices(fake string) (worker.OpenDevices, error) {
 	if fake == "" {
-		return driverDevices, nil
+		return nil, nil
 	}
 	script, err := gpu.ReadScript(fake)
 	if err != nil {
@@ -167,10 +168,20 @@ func findDevices(fake string) (worker.OpenDevices, error) {
 	return func(node string, log *slog.Logger) (gpu.Source, error) { return script.Open(node, log), nil }, nil
 }
 
-func driverDevices(_ string, log *slog.Logger) (gpu.Source, error) {
-	src := gpu.Open(log)
-	gpu.WarnOfSetup(src, log)
-	return src, nil
+// driverDevices returns the source of the GPUs that the driver shows. If there are none, but the machine has some,
+// it calls warn.
+func driverDevices(warn func(warning string)) worker.OpenDevices {
+	return func(_ string, log *slog.Logger) (gpu.Source, error) {
+		src := gpu.Open(log)
+		gpu.WarnOfSetup(src, log)
+		if len(src.Devices()) > 0 {
+			return src, nil
+		}
+		if warning := gpu.UnseenWarning("/", os.LookupEnv); warning != "" {
+			warn(warning)
+		}
+		return src, nil
+	}
 }
 
 // suggestFlag adds the nearest flag to an "unknown flag" error.

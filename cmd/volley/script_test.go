@@ -47,6 +47,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("XDG_CONFIG_HOME", filepath.Join(e.WorkDir, "config"))
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
 			e.Setenv("STORED", stored)
+			e.Setenv("CUDA_VISIBLE_DEVICES", "") // no warning about the GPUs of the machine that runs the tests
 			// Under -race every process would sleep a second before it exits.
 			e.Setenv("GORACE", "atexit_sleep_ms=0")
 			for _, name := range []string{"PORT", "PORT2"} {

@@ -122,6 +122,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	if err != nil {
 		return &configError{err}
 	}
+	if c.Devices == nil && o.gpus != 0 {
+		c.Devices = driverDevices(func(warning string) { a.serverLogger().Warn("GPUs are not used", "reason", warning) })
+	}
 	relaxUmaskForTasks(c.Sandbox)
 	if clouds := []string{"auto", "none", "ec2", "gcp", "azure"}; !slices.Contains(clouds, o.notices.Cloud) {
 		return usagef("--notices %s: want one of %s", o.notices.Cloud, strings.Join(clouds, ", "))

@@ -61,7 +61,9 @@ func (h gpuHost) check(r *Report) {
 	devices := h.glob("dev/nvidia[0-9]*")
 	b, err := os.ReadFile(filepath.Join(h.root, "proc/driver/nvidia/version"))
 	driver := strings.TrimSpace(strings.SplitN(string(b), "\n", 2)[0])
-	switch {
+	switch installed := gpu.CountInstalled(h.root); {
+	case len(devices) == 0 && err != nil && installed > 0:
+		r.warn("gpu", "", "install the NVIDIA driver, or load it (sudo modprobe nvidia)", "%s on the PCI bus and no driver", render.Plural(installed, "NVIDIA GPU"))
 	case len(devices) == 0 && err != nil:
 		r.ok("gpu", "", "no NVIDIA device")
 	case err != nil:

@@ -3,6 +3,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -27,6 +28,7 @@ func TestGPUs(t *testing.T) {
 		"none":             {detail: "no NVIDIA device"},
 		"sound":            {files: sound, modes: on, detail: "2 NVIDIA devices; NVRM 550"},
 		"no driver":        {files: "dev/nvidia0", detail: "no driver", remedy: "modprobe nvidia"},
+		"only on the bus":  {files: "sys/bus/pci/devices/0/vendor sys/bus/pci/devices/0/class", detail: "1 NVIDIA GPU on the PCI bus", remedy: "install the NVIDIA driver"},
 		"no device":        {files: "proc/driver/nvidia/version", detail: "no device", remedy: "sudo nvidia-smi"},
 		"no module":        {files: driver, modes: on, detail: "nvidia-uvm is not loaded", remedy: "nvidia-modprobe -u -c 0"},
 		"no node":          {files: driver + "sys/module/nvidia_uvm", modes: on, detail: "/dev/nvidia-uvm is missing", remedy: "nvidia-modprobe -u -c 0"},
@@ -48,7 +50,8 @@ func TestGPUs(t *testing.T) {
 			}
 			for f := range strings.FieldsSeq(tt.files) {
 				path := filepath.Join(h.root, f)
-				if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("NVRM 550\nGCC 12\n"), 0o600)); err != nil {
+				text := cmp.Or(map[string]string{"vendor": "0x10de\n", "class": "0x030200\n"}[filepath.Base(f)], "NVRM 550\nGCC 12\n")
+				if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 					t.Fatal(err)
 				}
 			}

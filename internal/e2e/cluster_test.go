@@ -53,6 +53,10 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
+	// No warning about the GPUs of the machine that runs the tests.
+	if err := os.Setenv("CUDA_VISIBLE_DEVICES", ""); err != nil {
+		panic(err)
+	}
 	volley = filepath.Join(dir, "volley")
 	if err := buildtest.Build(context.Background(), volley, "cmd/volley"); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -14,7 +14,7 @@
 // A [Source] supplies readings: NVML on Linux with cgo (the driver library is loaded at run time), a
 // script, or nothing. A [Monitor] samples it once a second, watches its events, and feeds a [Tracker],
 // which divides device usage among the tasks on each device. [NewCollector] exports the latest sample
-// to Prometheus.
+// to Prometheus. If the source has no devices, [UnseenWarning] says whether the machine has some.
 //
 // # Devices
 //

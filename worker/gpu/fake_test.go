@@ -365,3 +365,14 @@ func FuzzFakeFile(f *testing.F) {
 		}
 	})
 }
+
+func TestScriptWithByteOrderMark(t *testing.T) {
+	t.Parallel()
+	const text = "devices:\r\n  - {name: A, memory: 1GiB}\r\n"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	for _, file := range []string{"\ufeff" + text, utf16} {
+		if s, err := parseScript([]byte(file), "."); err != nil || len(s.Devices) != 1 {
+			t.Errorf("%q: %+v, %v", file, s, err)
+		}
+	}
+}

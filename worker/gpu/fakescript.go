@@ -20,6 +20,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/volley-batch/volley/internal/lazyregexp"
 )
@@ -312,7 +314,8 @@ func readScript(path string) (*script, error) {
 
 // parseScript reads the text; dir is what triggers are relative to.
 func parseScript(text []byte, dir string) (*script, error) {
-	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text) // editors on Windows write one
+	if err != nil || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
 		return nil, errors.New("this is not text")
 	}
 	var s script

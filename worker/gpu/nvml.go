@@ -19,6 +19,9 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
+// hasNVML says whether this program can ask the NVIDIA driver.
+const hasNVML = true
+
 // openLimit is how long the driver may take to start. It does that for each GPU
 // when nothing else uses them, some seconds for each.
 const openLimit = time.Minute

@@ -6,6 +6,9 @@ package gpu
 
 import "log/slog"
 
+// hasNVML says whether this program can ask the NVIDIA driver.
+const hasNVML = false
+
 // Open has no devices: this program was built without NVML, which needs Linux
 // and cgo.
 func Open(log *slog.Logger) Source {
