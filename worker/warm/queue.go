@@ -69,9 +69,10 @@ type Queue struct {
 	// Worked is shared by the queues of a job, which run side by side: one has had a record done. It may be nil.
 	Worked *atomic.Bool
 
-	records Records
-	ids     idList
-	order   batchOrder
+	records     Records
+	ids         idList
+	order       batchOrder
+	errorColumn errorColumn
 
 	todo     []sharding.Run // not read yet
 	ready    []item         // read ahead; those from taken on are not handed out
@@ -280,6 +281,7 @@ func (q *Queue) readRecord(offset uint64) {
 	text, err := q.records.AppendRecord(append(q.text, ','), offset)
 	q.hasFetched = q.Fetches
 	if err == nil {
+		q.errorColumn.noteRecord(offset, text[len(q.text)+1:])
 		q.ready = append(q.ready, item{offset, len(q.text), len(text)})
 		q.text = text
 	} else if _, ok := errors.AsType[*RecordError](err); ok {
@@ -326,7 +328,7 @@ func (q *Queue) acceptAnswer(a *answer) error {
 	}
 	q.left--
 	q.alone, q.dirty, q.crashes = false, true, 0
-	if a.failure != nil {
+	if a.failure != nil && !q.errorColumn.isPassedOn(offset, a) {
 		q.records.Fail(offset, a.message())
 	} else {
 		q.records.Done(offset, a.row)
@@ -338,6 +340,7 @@ func (q *Queue) acceptAnswer(a *answer) error {
 			q.warning = `"` + *a.nonFinite + `" is NaN or infinite in a row, and is left out`
 		}
 	}
+	q.errorColumn.forget(offset)
 	if q.unproven != nil {
 		q.recordCrashes()
 	}
