@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,6 +25,8 @@ const (
 	FileName = ".volley-run"
 	// shellName is the base name of a shell's $0, in that directory. No such file exists.
 	shellName = "run"
+	// maxArgument is the longest argument with which Linux starts a program, in bytes (MAX_ARG_STRLEN in execve(2)).
+	maxArgument = 128<<10 - 1
 )
 
 // readsOwnName matches texts for a shell that read $0.
@@ -77,18 +80,38 @@ func (s *Script) CopyTo(path string) string {
 	if err != nil {
 		return s.path
 	}
-	// Never follow a link: a task could plant one to make the worker write where the task may not.
+	if writeNewFile(path, text) != nil {
+		return s.path
+	}
+	return path
+}
+
+// IsTooLongForArgument reports whether line, the text with the values of a task, needs WriteShellFile.
+func (s *Script) IsTooLongForArgument(line string) bool {
+	return s.parsed.Shell && len(line) > maxArgument
+}
+
+// WriteShellFile writes a shell's text to path, and returns the line that runs it from there, with the same $0 and
+// options as if it were the argument.
+func WriteShellFile(path, text string) (line string, err error) {
+	if err := writeNewFile(path, []byte(text)); err != nil {
+		return "", fmt.Errorf("a script of more than 128 KiB is read from a file: %w", err)
+	}
+	return ". '" + strings.ReplaceAll(path, "'", `'\''`) + "'", nil
+}
+
+// writeNewFile never follows a link: a task could plant one to make the worker write where the task may not.
+func writeNewFile(path string, text []byte) error {
 	_ = os.Remove(path)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o755)
 	if err != nil {
-		return s.path
+		return err
 	}
 	_, err = f.Write(text)
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = os.Remove(path)
-		return s.path
 	}
-	return path
+	return err
 }
 
 // AppendArgs appends the command line that starts the text in dir. A shell gets line, the text

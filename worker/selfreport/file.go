@@ -32,10 +32,13 @@ const (
 // largeFiles is a semaphore for the large files that are being read.
 var largeFiles = make(chan struct{}, 2)
 
+// openFunc is os.OpenFile, or that of an os.Root.
+type openFunc func(path string, flag int, perm os.FileMode) (*os.File, error)
+
 // readObject reads the JSON object in a file. It returns nil without an error if the file has the stamp
 // before. A pipe or link that a task has put there must not block the worker or make it read another file.
-func readObject(path string, before Stamp) (*results.Object, []string, Stamp, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+func readObject(open openFunc, path string, before Stamp) (*results.Object, []string, Stamp, error) {
+	f, err := open(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		if errors.Is(err, syscall.ELOOP) {
 			err = errors.New("is a symbolic link")

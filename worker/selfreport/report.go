@@ -112,10 +112,42 @@ func (m *Report) AsLine() []byte {
 // MergeFile merges the results.json in dir, and reports whether all of it was accepted. A file with the
 // stamp before is not the task's, and is ignored.
 func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
-	path := filepath.Join(dir, FileName)
+	return m.mergeFile(os.OpenFile, filepath.Join(dir, FileName), FileName, before)
+}
+
+// MergeSubfolderFiles takes the results.json that a task has written in a folder below dir, if paths, which are
+// relative to dir, has just one. Unless results are wanted, the file may be something else of that name: it then
+// counts only if it is a report without fault, and nothing is remarked.
+func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
+	if len(paths) > 1 && wanted {
+		slices.Sort(paths)
+		m.Remark(fmt.Sprintf("neither %s nor %s is read: write one %s, best in $VOLLEY_WORKDIR", paths[0], paths[1], FileName))
+	}
+	if len(paths) != 1 {
+		return
+	}
+	root, err := os.OpenRoot(dir) // a process of the task may still put a link in place of a folder
+	if err != nil {
+		return
+	}
+	defer root.Close() //nolint:errcheck // only read
+	if wanted {
+		m.mergeFile(root.OpenFile, paths[0], paths[0], Stamp{})
+		return
+	}
+	if info, err := root.Lstat(paths[0]); err != nil || info.Size() > MaxOutput {
+		return
+	}
+	if o, remarks, _, err := readObject(root.OpenFile, paths[0], Stamp{}); err == nil && o != nil && len(remarks) == 0 && !o.IsJoined() {
+		m.merge(o)
+	}
+}
+
+// mergeFile is MergeFile for any path. Remarks call the file by name.
+func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whole bool) {
 	var last Stamp
 	for began := time.Now(); ; {
-		o, remarks, stamp, err := readObject(path, before)
+		o, remarks, stamp, err := readObject(open, path, before)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && o == nil:
 			return false
@@ -124,7 +156,7 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 			time.Sleep(writerPause)
 			continue
 		case err != nil:
-			m.Remark(FileName + ": " + err.Error())
+			m.Remark(name + ": " + err.Error())
 			if o != nil { // the part before the error
 				m.merge(o)
 			}
@@ -134,7 +166,7 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 			remarks = append(remarks, severalObjects)
 		}
 		if len(remarks) > 0 {
-			m.Remark(FileName + ": " + strings.Join(remarks, "; "))
+			m.Remark(name + ": " + strings.Join(remarks, "; "))
 		}
 		m.merge(o)
 		return len(remarks) == 0
@@ -164,6 +196,9 @@ func (m *Report) Remark(text string) {
 		m.remarks = append(m.remarks, text)
 	}
 }
+
+// IsEmpty reports whether the task has reported no value so far.
+func (m *Report) IsEmpty() bool { return m.object.Empty() }
 
 // IsTruncated reports whether values were left out to make room.
 func (m *Report) IsTruncated() bool { return len(m.dropped) > 0 }

@@ -4,6 +4,7 @@ package selfreport
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -100,4 +101,37 @@ func FuzzMergeLine(f *testing.F) {
 			t.Fatalf("output %q: %v", r.Output, err)
 		}
 	})
+}
+
+func TestMergeSubfolderFiles(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for folder, text := range map[string]string{"a": `{"loss":1}`, "b": `{"loss":2}`, "boxes": `[{"x":1},{"x":2}]`, "text": `no JSON`} {
+		if err := errors.Join(os.Mkdir(filepath.Join(dir, folder), 0o700), os.WriteFile(filepath.Join(dir, folder, FileName), []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		folders        string
+		wanted         bool
+		output, remark string
+	}{
+		{folders: "a", output: `{"loss":1}`},
+		{folders: "a", wanted: true, output: `{"loss":1}`},
+		{folders: "b a", wanted: true, remark: "neither a/results.json nor b/results.json"},
+		{folders: "text", wanted: true, remark: "text/results.json: "},
+		{folders: "b a"},
+		{folders: "boxes"},
+		{folders: "text"},
+	} {
+		var paths []string
+		for folder := range strings.FieldsSeq(c.folders) {
+			paths = append(paths, filepath.Join(folder, FileName))
+		}
+		var m Report
+		m.MergeSubfolderFiles(dir, paths, c.wanted)
+		if got := m.Finish(""); string(got.Output) != c.output || !strings.HasPrefix(got.Remarks, c.remark) || (got.Remarks == "") != (c.remark == "") {
+			t.Errorf("%+v: got %s, %q", c, got.Output, got.Remarks)
+		}
+	}
 }

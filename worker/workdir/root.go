@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/volley-batch/volley/worker/stage"
 )
@@ -49,19 +50,33 @@ func StripAbandoned(root string, inUse func(dir string) bool) {
 }
 
 // Find returns the directory in which an attempt is running or has left files; empty: there is none. If
-// the attempt ran several times, it is that of the last run.
+// the attempt ran several times, it is that of the last run. See also Guests.
 func Find(root, job string, index uint64, attempt uint32) string {
 	dir, name := filepath.Join(root, job), attemptName(index, attempt)
 	for _, parent := range []string{filepath.Join(dir, bucketName(index)), dir} {
 		again, _ := filepath.Glob(filepath.Join(parent, name+".*")) // the pattern is right
 		slices.SortFunc(again, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(b, a)) })
 		for _, at := range append(again, filepath.Join(parent, name)) {
-			if there, err := os.ReadDir(at); err == nil && len(there) > 0 {
+			if hasEntries(at) {
 				return at
 			}
 		}
+		if host := findHost(dir, parent, name); host != "" {
+			return host
+		}
 	}
 	return ""
+}
+
+// hasEntries reports whether dir is a directory that is not empty. It does not read all of a large one.
+func hasEntries(dir string) bool {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(1) // an empty directory gives io.EOF
+	return len(names) > 0
 }
 
 func attemptName(index uint64, attempt uint32) string {

@@ -98,11 +98,7 @@ func (s *Slot) SwitchJob(project *stage.Project, willMake bool) {
 // Make returns a directory for an attempt of a job with size tasks. It is empty or holds the job's files.
 // Release or Abandon must follow, unless Recycle succeeds.
 func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, error) {
-	parent := s.root + "/" + job // filepath.Join would clean the path again for each task
-	if size > bucketSize {
-		parent += "/" + bucketName(index)
-	}
-	name := attemptName(index, attempt)
+	parent, name := s.parentOf(job, size, index), attemptName(index, attempt)
 	if size != 1 {
 		return s.makeIn(parent, name)
 	}
@@ -119,6 +115,15 @@ func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, err
 		s.jobDir.adopt(parent)
 	}
 	return dir, err
+}
+
+// parentOf returns the parent of the directories of a task, in a job with size tasks.
+func (s *Slot) parentOf(job string, size, index uint64) string {
+	parent := s.root + "/" + job // filepath.Join would clean the path again for each task
+	if size > bucketSize {
+		parent += "/" + bucketName(index)
+	}
+	return parent
 }
 
 // makeIn is Make for a directory of that name in parent.
@@ -174,10 +179,15 @@ func (s *Slot) leaveParent() {
 	if s.parent == "" {
 		return
 	}
-	if os.Remove(s.parent) == nil && filepath.Dir(s.parent) != s.root {
-		_ = os.Remove(filepath.Dir(s.parent)) // fails while it holds other tasks' directories
-	}
+	s.removeEmptyParent(s.parent)
 	s.parent = ""
+}
+
+// removeEmptyParent removes a result of parentOf if it is empty, and then the job's directory if that is.
+func (s *Slot) removeEmptyParent(parent string) {
+	if os.Remove(parent) == nil && filepath.Dir(parent) != s.root {
+		_ = os.Remove(filepath.Dir(parent)) // fails while it holds other tasks' directories
+	}
 }
 
 // PutProject puts the files of a job into dir, unless they are there from the last task.
