@@ -66,8 +66,9 @@
 // # What a task sees
 //
 // Its environment is a clean base (the worker's PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR, or
-// see [Config.UseBaseEnvOfJobs]), the job's own variables, and VOLLEY_* and AWS_BATCH_*. A variable of
-// more than 96 KiB is left out, since it would keep the process from starting. Its working directory is
+// see [Config.UseBaseEnvOfJobs]), defaults for threads and for Python's output, the job's own variables,
+// and VOLLEY_* and AWS_BATCH_*. A parameter of more than 96 KiB or with a zero byte gets no variable, since
+// that would keep the process from starting. Its working directory is
 // the job's, or its own below the data directory (see package workdir), which is removed if the task
 // leaves nothing in it. Unchanged inputs, the file of records, and a recorded results.json with nothing
 // beside it do not count.

@@ -77,6 +77,8 @@ var taskVariables = []section{
 		{key: "VOLLEY_SUBMIT_DIR, VOLLEY_WORKDIR", doc: "Directory of the job file, and of the task."},
 		{key: "VOLLEY_SOCKET", doc: "Unix socket for metrics, results, rows, checkpoints, permits and the records of a warm program."},
 		{key: "VOLLEY_NODE, VOLLEY_LEASE", doc: "Name of the node; number of the lease, which only grows and so works as a fencing token."},
+		{key: "OMP_NUM_THREADS", doc: "The task's whole CPUs, so that PyTorch, NumPy and OpenMP start as many threads. Not set with exclusive and no cpu. The job or its image may set another value."},
+		{key: "PYTHONUNBUFFERED", doc: "1, so that the log has what Python printed before a timeout or crash. An empty value in env turns it off."},
 		{key: "VOLLEY_WORKER", doc: "The worker process that started the task. Processes that a killed worker has left are found by it."},
 		{key: "AWS_BATCH_JOB_ID, AWS_BATCH_JOB_ATTEMPT, AWS_BATCH_JOB_ARRAY_INDEX, AWS_BATCH_JOB_ARRAY_SIZE, AWS_BATCH_JQ_NAME, AWS_BATCH_CE_NAME, AWS_EXECUTION_ENV", doc: "As in AWS Batch; the two with ARRAY in arrays only."},
 	}},
@@ -105,7 +107,7 @@ var taskVariables = []section{
 }
 
 const otherVariables = "A task gets PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR from the worker (with .volley, from the submitter), and nothing else; in an image, its ENV. " +
-	"Add variables with env, passEnv and secrets. A value above 96 KiB is left out."
+	"Add variables with env, passEnv and secrets. A parameter above 96 KiB or with a zero byte gets no variable: a task whose command names that fails, others get a warning."
 
 // Reference is the description of every key, for `volley help jobfile`. It is
 // made of the tables that the decoder uses. docs/jobfile.md has the same content.

@@ -28,6 +28,11 @@ const (
 // fastest first (CUDA C++ Programming Guide 12, "CUDA Environment Variables").
 const busOrder = "PCI_BUS_ID"
 
+// ChoosesGPUs reports whether a variable decides which GPUs a task uses. byNumber is GpuRequest.by_number.
+func ChoosesGPUs(name string, byNumber bool) bool {
+	return name == CUDAVariable || name == nvidiaVariable || byNumber && name == orderVariable
+}
+
 // Env is the environment of a task that is about to start.
 type Env interface {
 	Lookup(name string) (value string, ok bool)

@@ -3,12 +3,16 @@
 package executor
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/runner"
@@ -18,7 +22,7 @@ import (
 
 const (
 	// maxVariable limits one environment variable, in bytes: with a string of 128 KiB or more, Linux would
-	// not start the task. Larger values are left out; the file of records has them.
+	// not start the task. For larger values see addOrLeaveOut.
 	maxVariable = 96 << 10
 
 	submitDirVariable = "VOLLEY_SUBMIT_DIR"
@@ -79,29 +83,72 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	if c.resultsPath != "" {
 		b.env.Add("VOLLEY_RESULTS=" + c.resultsPath)
 	}
+}
+
+// addParameterEnv adds VOLLEY_PARAMS and a variable for each parameter. It fails if the command needs one that
+// cannot be set.
+func (b *commandBuilder) addParameterEnv(c *execution) error {
+	const allPrefix = "VOLLEY_PARAMS="
 	if c.parameters.Len() == 0 {
-		b.env.Add("VOLLEY_PARAMS={}")
-		return
+		b.env.Add(allPrefix + "{}")
+		return nil
 	}
-	b.buf = append(b.buf[:0], "VOLLEY_PARAMS="...)
-	b.buf = c.parameters.AppendJSON(b.buf)
+	b.buf = append(b.buf[:0], allPrefix...)
+	if b.prep.data.files && hasNonUTF8Name(c.parameters) {
+		b.buf = appendFileRecord(b.buf, c.parameters)
+	} else {
+		b.buf = c.parameters.AppendJSON(b.buf)
+	}
 	if len(b.buf) > maxVariable {
-		b.buf = c.parameters.AppendShortJSON(b.buf[:len("VOLLEY_PARAMS=")])
+		b.buf = c.parameters.AppendShortJSON(b.buf[:len(allPrefix)])
 	}
-	if len(b.buf) <= maxVariable {
-		b.env.Add(string(b.buf))
+	if err := b.addOrLeaveOut(c, b.buf); err != nil {
+		return err
 	}
 	for name, value := range c.parameters.All() {
 		prefix, ok := b.prep.envPrefix[name]
 		if !ok {
 			prefix = paramVariable(name)
 		}
-		b.buf = append(b.buf[:0], prefix...)
-		b.buf = value.AppendText(b.buf)
-		if len(b.buf) <= maxVariable {
-			b.env.Add(string(b.buf))
+		b.buf = value.AppendText(append(b.buf[:0], prefix...))
+		if err := b.addOrLeaveOut(c, b.buf); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// addOrLeaveOut adds NAME=VALUE if a variable can hold the value. A program would take a missing one for empty
+// text, so that is an error if the command names it, and otherwise a warning.
+func (b *commandBuilder) addOrLeaveOut(c *execution, variable []byte) error {
+	var problem string
+	switch {
+	case len(variable) > maxVariable:
+		problem = fmt.Sprintf("more than %d KiB", maxVariable>>10)
+	case bytes.IndexByte(variable, 0) >= 0:
+		problem = "a zero byte"
+	default:
+		b.env.Add(string(variable))
+		return nil
+	}
+	name, _, _ := bytes.Cut(variable, []byte("="))
+	message := fmt.Sprintf("%s is not set, because its value has %s", name, problem)
+	if b.prep.records != nil {
+		message += ": read it from the file {records}"
+	}
+	if commandNames(c.task.Spec, string(name)) {
+		return errors.New(message)
+	}
+	if !b.prep.readsRecordsFile {
+		c.unsetVariable = message // the last one: a single parameter says more than VOLLEY_PARAMS
+	}
+	return nil
+}
+
+// commandNames reports whether the command or script of a job has the name of a variable as a whole word.
+func commandNames(spec *volleyv1.JobSpec, variable string) bool {
+	word := regexp.MustCompile(`\b` + regexp.QuoteMeta(variable) + `\b`)
+	return word.MatchString(spec.GetRun()) || slices.ContainsFunc(spec.GetCommand(), word.MatchString)
 }
 
 // addLimitTokens adds the fencing tokens of the task's permits, with which a limited service can refuse an
@@ -127,6 +174,12 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		line, err := b.expand(p.shell, c)
 		if err != nil {
 			return fmt.Errorf("run: %w", err)
+		}
+		if p.script.IsTooLongForArgument(line) {
+			c.hasShellFile = true
+			if line, err = script.WriteShellFile(c.sharedScript(), line); err != nil {
+				return fmt.Errorf("run: %w", err)
+			}
 		}
 		scriptFile = b.scriptPath(c)
 		b.args = p.script.AppendArgs(b.args, line, scriptFile, c.dir)

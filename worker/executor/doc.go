@@ -10,7 +10,8 @@
 // agent left under the supervisor come back as [Adopted].
 //
 // The process of a map with `serve` is a [WarmProgram]. It stays in its slot after a task, until the slot gets a
-// task that it cannot serve, becomes idle or is closed.
+// task that it cannot serve or a retry after it has failed records, becomes idle or is closed. The task that starts
+// the next process tells why.
 //
 // A task of a map with Map.data may take several processes, which share its output: see mapTask and package
 // records. What such tasks had reported when an agent was killed comes back as [Leftover].

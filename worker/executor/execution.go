@@ -16,19 +16,21 @@ import (
 
 // execution is one run of a process: for a whole task, or for a part of its records.
 type execution struct {
-	task         *Task
-	index, count uint64
-	records      sharding.Run   // of a map: the first, and how many
-	runs         []sharding.Run // the records of a map
-	parameters   sharding.Point
-	dir          string
-	ownDir       bool             // dir was created for this task
-	recordsPath  string           // file with its records; empty: none
-	stragglers   bool             // processes that can use dir may have outlived the first
-	staleResults selfreport.Stamp // of a results.json that existed before the start
-	changedInput string           // an input that differed from the submitted one at the start
-	socket       string           // path of the task's socket; empty: none
-	needsPID     bool             // the agent needs the pid, which costs a message under a supervisor
+	task          *Task
+	index, count  uint64
+	records       sharding.Run   // of a map: the first, and how many
+	runs          []sharding.Run // the records of a map
+	parameters    sharding.Point
+	dir           string
+	ownDir        bool             // dir was created for this task
+	recordsPath   string           // file with its records; empty: none
+	stragglers    bool             // processes that can use dir may have outlived the first
+	staleResults  selfreport.Stamp // of a results.json that existed before the start
+	changedInput  string           // an input that differed from the submitted one at the start
+	socket        string           // path of the task's socket; empty: none
+	unsetVariable string           // warning about a parameter that no variable can hold; empty: none
+	hasShellFile  bool             // its shell may read the `run` text from sharedScript
+	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
 
 	// Of a map with Map.data, whose processes all have the index and count of their task.
 	mapTask      *mapTask
@@ -50,9 +52,17 @@ func (c *execution) resultsPathFor() string {
 	return filepath.Join(c.dir, fmt.Sprintf(".volley-results-%s-%d.%d.jsonl", c.task.JobID, c.index, c.task.Lease))
 }
 
-// sharedScript is the path of the job's `run` text in a directory that tasks share.
+// sharedScript is the path of the task's own copy of the `run` text: in a directory that tasks share, or for a shell.
 func (c *execution) sharedScript() string {
 	return filepath.Join(c.dir, fmt.Sprintf("%s-%s-%d.%d", script.FileName, c.task.JobID, c.index, c.task.Lease))
+}
+
+// removeShellFile must be called before checking which files the task has left.
+func (c *execution) removeShellFile() {
+	if c.hasShellFile {
+		_ = os.Remove(c.sharedScript()) // the task may have removed it
+		c.hasShellFile = false
+	}
 }
 
 // hostsPath is the path of a rank's hosts file.

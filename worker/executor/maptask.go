@@ -127,9 +127,6 @@ func (m *mapTask) run(r *Result) {
 		return
 	}
 	newWarmTask(m).run(r)
-	if r.succeeded() {
-		m.judgeRecords(r)
-	}
 }
 
 // resume is run for a task whose current process an earlier agent has started.
@@ -655,11 +652,16 @@ func (m *mapTask) lastErrorLine() string {
 	return text.Clip(bytes.TrimSpace(line[bytes.LastIndexAny(line, "\r\n")+1:]), maxErrorLine)
 }
 
-// writeNote adds a line to the standard error of the running task, and to the worker's log.
-func (m *mapTask) writeNote(note string) {
+// writeStallNote is writeNote, and tells the worker's log too.
+func (m *mapTask) writeStallNote(note string) {
 	m.slot.p.cfg.Logger.Warn("a task seems to be stuck", "job", m.task.Job, "index", m.task.Index, "reason", note)
+	m.writeNote(note)
+}
+
+// writeNote adds a line to the standard error of the running task.
+func (m *mapTask) writeNote(note string) {
 	if f, err := os.OpenFile(m.slot.out.Path(output.Stderr), os.O_WRONLY|os.O_APPEND, 0); err == nil {
-		_, _ = f.WriteString("[volley: " + note + "]\n") // the log has it anyway
+		_, _ = f.WriteString("[volley: " + note + "]\n") // the task goes on without it
 		_ = f.Close()
 	}
 }

@@ -96,15 +96,16 @@ type Prepared struct {
 
 	gpusByNumber bool // see GpuRequest.by_number
 
-	inputs        []*volleyv1.Input
-	external      []string            // files and directories of the machine that tasks use in place
-	files         []string            // path of the content of each input
-	checkpointDir string              // left out of the project; empty: the job has no checkpoints
-	project       *stage.Project      // of the inputs
-	inputCheck    *inputcheck.Checker // of the inputs that tasks use in place
-	writeRecords  bool                // each task gets a file with its records
-	recordsName   string
-	fusable       bool
+	inputs           []*volleyv1.Input
+	external         []string            // files and directories of the machine that tasks use in place
+	files            []string            // path of the content of each input
+	checkpointDir    string              // left out of the project; empty: the job has no checkpoints
+	project          *stage.Project      // of the inputs
+	inputCheck       *inputcheck.Checker // of the inputs that tasks use in place
+	writeRecords     bool                // each task gets a file with its records
+	readsRecordsFile bool                // the program is expected to take its records from that file
+	recordsName      string
+	fusable          bool
 	// bisectOnFailure: the coordinator would not retry some or all failures, so the worker bisects a
 	// failed fused task itself.
 	bisectOnFailure bool
@@ -241,15 +242,19 @@ func (p *Prepared) setParamNames(names []string) {
 type workerEnv struct {
 	base           []string // see BaseEnv
 	useBaseOfJobs  bool
+	assignsGPUs    bool // the worker knows its GPUs, and names them to tasks
 	node, identity string
 }
 
 func newWorkerEnv(cfg *Config, identity string) *workerEnv {
-	return &workerEnv{base: BaseEnv(), useBaseOfJobs: cfg.UseBaseEnvOfJobs, node: "VOLLEY_NODE=" + cfg.Name, identity: workerVariable + "=" + identity}
+	return &workerEnv{
+		base: BaseEnv(), useBaseOfJobs: cfg.UseBaseEnvOfJobs, assignsGPUs: cfg.Devices.Monitor() != nil,
+		node: "VOLLEY_NODE=" + cfg.Name, identity: workerVariable + "=" + identity,
+	}
 }
 
 // jobVariables is how many variables buildBaseEnv adds to a plain job's own.
-const jobVariables = 9
+const jobVariables = 11
 
 // buildBaseEnv builds the variables that all tasks of the job have.
 func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEnv) error {
@@ -258,12 +263,17 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 	if worker.useBaseOfJobs && len(spec.GetBaseEnv()) > 0 {
 		base = spec.GetBaseEnv()
 	}
-	p.baseEnv = append(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), base...)
 	if c := spec.GetContainer(); c != nil {
-		// Later entries win.
-		p.baseEnv = slices.Concat([]string{"PATH=" + defaultPath}, imagespec.Variant(c.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetEnv())
+		imageEnv := imagespec.Variant(c.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetEnv()
+		if worker.assignsGPUs {
+			imageEnv = withoutGPUChoice(imageEnv, p.gpusByNumber)
+		}
+		base = slices.Concat([]string{"PATH=" + defaultPath}, imageEnv)
 		p.inImage, p.entrypoint = true, c.GetEntrypoint()
 	}
+	// Later entries win.
+	p.baseEnv = appendEnvDefaults(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), spec)
+	p.baseEnv = append(p.baseEnv, base...)
 	p.baseEnv = append(p.baseEnv, multinode.BindingDefaults(spec)...)
 	for _, v := range p.baseEnv {
 		if path, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -318,6 +328,7 @@ func (p *Prepared) planRecords(spec *volleyv1.JobSpec) {
 	}
 	shard := spec.GetSpace().GetMap().GetShard()
 	p.writeRecords = shard.GetBy() != nil && !spec.GetSpace().GetMap().GetServe()
+	p.readsRecordsFile = sharding.HasManyRecords(shard)
 	p.recordsName = p.records.fileName()
 	// A template that names a parameter or the index needs one process per record.
 	p.fusable = shard.GetTargetMs() > 0 && spec.GetCheckpoint() == nil // a checkpoint directory belongs to one task
@@ -325,7 +336,7 @@ func (p *Prepared) planRecords(spec *volleyv1.JobSpec) {
 		for _, n := range t.Names() {
 			switch n {
 			case nameRecords:
-				p.writeRecords = true
+				p.writeRecords, p.readsRecordsFile = true, true
 			case nameFirst, nameCount, nameJob, nameSize, nameAttempt:
 			default:
 				p.fusable = false

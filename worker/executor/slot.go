@@ -66,8 +66,10 @@ type Slot struct {
 	reader   recordReader    // nil: it is not a map
 	matching *dataset.Reader // see matchingReader
 
-	warm       *WarmProgram // nil: none runs
-	nextWarmID uint64       // the first id of the records of the next task of a warm program
+	warm *WarmProgram // nil: none runs
+	// lastWarmEnd is why the last warm program of prep has ended while the job still needed it; zero: none has.
+	lastWarmEnd warmEnd
+	nextWarmID  uint64 // the first id of the records of the next task of a warm program
 
 	// Of the current process.
 	current execution
@@ -168,14 +170,25 @@ func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report) {
 	s.limitURLs.close()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
 	s.leaveDir(&w.exec)
+	s.workdir.CloseGuests(&w.guests)
 	s.warm = nil
 	close(w.gone)
 }
 
 // makeRoom ends the warm programs that are in the way of t.
 func (s *Slot) makeRoom(t *Task) {
-	if s.warm != nil && !s.warm.Serves(t.Prepared, t.Devices) {
+	switch w := s.warm; {
+	case w == nil:
+	case w.prep == t.Prepared && isClosed(w.exited):
+		var end Result
+		end.setExit(&w.exit.Result)
 		s.endWarm()
+		s.lastWarmEnd = warmEndOf(&end)
+	case !w.Serves(t.Prepared, t.Devices):
+		s.endWarm()
+	case w.isSuspectFor(t.Attempt):
+		s.endWarm()
+		s.lastWarmEnd = warmEnd{cause: "records have failed in it, and this is a retry"}
 	}
 	for _, w := range t.Displaced {
 		select {
@@ -228,7 +241,7 @@ func (s *Slot) prepareForJob(t *Task) error {
 		return nil
 	}
 	s.closeReader()
-	s.prep = nil
+	s.prep, s.lastWarmEnd = nil, warmEnd{}
 	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
 	s.command.prep = t.Prepared
 	s.command.env.SetBase(t.Prepared.baseEnv)
@@ -417,6 +430,9 @@ func (s *Slot) buildCommand(c *execution) error {
 		rank = s.rankOf(c)
 	}
 	b.setTaskEnv(c, s.sock, rank)
+	if err := b.addParameterEnv(c); err != nil {
+		return err
+	}
 	if err := b.expandCommand(c); err != nil {
 		return err
 	}
@@ -679,6 +695,7 @@ func (s *Slot) endKeptOutput(t *Task, r *Result) {
 // collectResult reads what the task reported about itself: lines on its socket and results.json.
 func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	c.removeHostsFile()
+	c.removeShellFile()
 	var merged selfreport.Report
 	if s.sock != nil {
 		s.sock.End(&merged)
@@ -707,6 +724,10 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	}
 	c.rowsRecorded = c.mapTask != nil && c.mapTask.collectRows(r, !recycled, &merged)
 	removable := !recycled && s.readResultsFile(c, r, &merged)
+	if !recycled && c.ownDir && r.succeeded() {
+		s.readResultsInSubfolder(c, &merged)
+	}
+	merged.Remark(c.unsetVariable)
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
@@ -732,6 +753,25 @@ func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (r
 	m.OfSeveralRecords = c.mapTask != nil && records.Count(c.runs) > 1
 	// A million points must not leave a million directories that hold nothing else.
 	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnly(c, selfreport.FileName)
+}
+
+// readResultsInSubfolder is for a task that has reported nothing. A framework such as Hydra may have moved its
+// program into a folder for the run, where that has written its results.
+func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
+	if !m.IsEmpty() || c.mapTask != nil && c.mapTask.rows.Rows > 0 {
+		return
+	}
+	var reports []string
+	for path := range s.workdir.FilesInSubfolders(c.dir, s.prep.project) {
+		switch name := filepath.Base(path); {
+		case name == records.FileName && c.mapTask != nil:
+			m.Remark(path + " is not read: write rows to the file $VOLLEY_RESULTS")
+			return
+		case name == selfreport.FileName && !s.prep.readsRecordsFile: // that of a shard may be for one of its records
+			reports = append(reports, path)
+		}
+	}
+	m.MergeSubfolderFiles(c.dir, reports, c.task.Spec.GetMetric() != nil)
 }
 
 // saveResult gives what the task reported about itself to the supervisor, for the next agent.
@@ -762,6 +802,7 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 // leaveDir removes the worker's files from the directory, and the directory itself if the task has left
 // nothing in it.
 func (s *Slot) leaveDir(c *execution) {
+	c.removeShellFile()
 	if c.recordsPath != "" {
 		// The task may have removed it.
 		_ = os.Remove(c.recordsPath)
@@ -1072,6 +1113,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	s.current.hasShellFile = t.Spec.GetRun() != ""
 	if s.sock != nil {
 		s.limitURLs.reopen(t, s.p.asker(t))
 	}

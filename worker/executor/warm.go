@@ -59,7 +59,10 @@ const (
 		"print logs to standard error"
 	skippedError = `the program printed no line for this record: print one for each, such as null or {"error": "why"}; ` +
 		`if it was still at work when its input was closed, give the job a timeout`
-	idleNote    = `the program holds no records and has not asked for more: send "next" with each answer, or after it`
+	idleNote = `the program holds no records and has not asked for more: send "next" with each answer, or after it`
+	exitNote = "waiting for the program to exit, since its input has ended: only that shows that no log line was taken for a row. " +
+		"Rows that repeat the record's `id` or `path` need no such wait"
+	restartNote = "the warm program was started again: "
 	midLineNote = "the program has not finished its line on VOLLEY_SOCKET: end each line with a newline, and flush"
 	flushWays   = "print(…, flush=True) or python -u, fflush() in awk, mawk -W interactive, jq --unbuffered, sed -u"
 )
@@ -78,6 +81,7 @@ type warmHistory struct {
 type warmTask struct {
 	*mapTask
 	queue   *warm.Queue
+	source  *warmRecords // of queue
 	history *warmHistory
 	lines   bool // the program uses standard input and output
 	report  selfreport.Report
@@ -89,6 +93,8 @@ type warmTask struct {
 	probedSince time.Time
 	// hasUnchecked is set if a line counts as a row, although the end of its process has not confirmed that.
 	hasUnchecked bool
+	// crash is the cause of the first crash after which this task has started the program again; empty: none.
+	crash string
 	// What the program has used during this task.
 	cpuTime   time.Duration
 	peakBytes int64
@@ -102,6 +108,23 @@ type processEnd struct {
 	droppedRows bool
 	// probed: its input was closed to see whether a row comes.
 	probed bool
+	// checked: its input was closed after its last row, to see whether a line too many comes.
+	checked bool
+}
+
+// describe is for the task that starts the next process.
+func (e *processEnd) describe() warmEnd {
+	switch {
+	case e.status.Wrong != nil:
+		return warmEnd{cause: "it wrote a wrong line", isCrash: true}
+	case e.Outcome == volleyv1.Outcome_OUTCOME_KILLED && !e.checked:
+		return warmEnd{cause: "its task was stopped"}
+	case e.checked:
+		return warmEnd{cause: "its input was closed to check that it prints one line for each record"}
+	case e.probed && e.succeeded():
+		return warmEnd{cause: "its input was closed because no row came"}
+	}
+	return warmEndOf(&e.Result)
 }
 
 // recordError is the error of a record on which the process ended. line is the last of its standard error.
@@ -126,20 +149,28 @@ func newWarmTask(m *mapTask) *warmTask {
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, history.hasWorked.Load())
 	queue.Fetches, queue.Worked = source.objects != nil, &history.hasWorked
-	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines(), note: m.writeNote}
+	return &warmTask{mapTask: m, queue: queue, source: source, history: history, lines: m.spec.GetServeLines(), note: m.writeStallNote}
 }
 
-// run fills in r only if the task fails as a whole. What became of single records is in the tracker.
+// run stores in r how the task ended. What became of single records is in the tracker.
 func (x *warmTask) run(r *Result) {
 	s, t := x.slot, x.task
 	began := time.Now()
 	if s.warm != nil && s.out.Continue(t.outputRef()) != nil {
 		s.endWarm() // the next process waits until the output can begin
 	}
+	if w := s.warm; w != nil && w.exec.ownDir {
+		if err := s.workdir.AddGuest(&w.guests, w.exec.dir, t.JobID, t.Size, t.Index, t.Attempt); err != nil {
+			s.p.log.Warn("cannot record the working directory of a task", "job", t.JobID, "index", t.Index, "error", err)
+		}
+	}
 	s.out.KeepOpen()
 	x.serve(r)
 	s.nextWarmID = x.queue.NextID()
 	if s.warm != nil {
+		if _, failed := x.tracker.Counts(); failed > 0 {
+			s.warm.noteFailedRecord(t.Attempt)
+		}
 		s.sock.TakeReport(&x.report)
 		x.addUsage(s.warm.usage.measure(int(s.warm.pid.Load())))
 	}
@@ -162,7 +193,17 @@ func (x *warmTask) run(r *Result) {
 		r.addReason(uncheckedWarning)
 	}
 	x.report.Remark(x.queue.Warning())
+	if x.source.hadNonUTF8Name {
+		x.report.Remark(nonUTF8Warning)
+	}
 	r.setSelfReport(&x.report, t)
+	if !r.succeeded() {
+		return
+	}
+	x.judgeRecords(r)
+	if x.crash != "" { // last, since retry rules match the beginning of a reason
+		r.addReason(restartNote + x.crash)
+	}
 }
 
 func (x *warmTask) addUsage(cpuTime time.Duration, peakBytes int64) {
@@ -198,7 +239,7 @@ func (x *warmTask) serve(r *Result) {
 		if t.Objects != nil {
 			t.Objects.NextProcess()
 		}
-		r.Seq = max(r.Seq, end.Seq)
+		r.Seq, s.lastWarmEnd = max(r.Seq, end.Seq), end.describe()
 		if x.queue.IsComplete() && end.status.Wrong == nil && !end.droppedRows {
 			return
 		}
@@ -249,6 +290,7 @@ func (x *warmTask) start() (err error) {
 	if err := s.prepareLaunch(c); err != nil {
 		return err
 	}
+	x.tellRestart()
 	if w.proc, err = s.launcher.start(); err != nil {
 		return err
 	}
@@ -258,6 +300,21 @@ func (x *warmTask) start() (err error) {
 	s.p.wg.Go(w.wait)
 	s.warm = w
 	return nil
+}
+
+// tellRestart says why the program is started again, if it is: that costs the loading of a model, and the records
+// that it held are repeated. The task's output must have begun.
+func (x *warmTask) tellRestart() {
+	last := x.slot.lastWarmEnd
+	if last.cause == "" {
+		return
+	}
+	x.slot.lastWarmEnd = warmEnd{}
+	x.writeNote(restartNote + last.cause)
+	x.stderrFrom = x.stderrSize() // the note is not the program's last message
+	if last.isCrash {
+		x.crash = cmp.Or(x.crash, last.cause)
+	}
 }
 
 // usePipes changes the command so that records come on its standard input.
@@ -300,8 +357,12 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 			stopping = true
 			w.session.Halt()
 			w.proc.stop("it does not follow the protocol") // a stopped task has given its reason first
+		case st.Ended && st.InDoubt && st.RepeatsID: // a log line with the id is rare, so the check is short
+			checking, stopping = true, true
+			w.end()
 		case st.Ended && (st.InDoubt || checking) && left > 0:
-			if timer.Reset(left); !checking {
+			x.noteStall(w, st)
+			if timer.Reset(min(left, stallTime/2)); !checking {
 				checking = true
 				w.session.End()
 			}
@@ -338,7 +399,9 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 		case <-w.hasPID:
 			beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
 		case <-w.exited:
-			return x.collectEnd(w, timedOut, probedAt)
+			end := x.collectEnd(w, timedOut, probedAt)
+			end.checked = checking
+			return end
 		}
 	}
 }
@@ -347,6 +410,8 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 func (x *warmTask) noteStall(w *WarmProgram, st warm.Status) {
 	note := w.stallNote
 	switch {
+	case st.InDoubt && time.Since(st.Since) >= stallTime:
+		note = exitNote
 	case !st.MidLineSince.IsZero() && time.Since(st.MidLineSince) >= stallTime:
 		note = midLineNote
 	case st.MidLineSince.IsZero() && st.Idle && time.Since(st.Since) >= stallTime:
@@ -409,7 +474,7 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	case st.InDoubt && st.Holds > 0:
 		w.session.DropDoubtful() // nothing can confirm their order any more
 		st.Wrong = fmt.Errorf("it ended before its rows could be checked; perhaps %w", warm.ErrExtraLine)
-	case !end.succeeded(): // it may have died between a log line and its row, or only of the end of its input
+	case !end.succeeded() && !st.RepeatsID: // it may have died between a log line and its row, or only of the end of its input
 		x.hasUnchecked = true
 	}
 	w.session.Finish()

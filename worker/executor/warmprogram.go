@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/ballast"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/warm"
+	"github.com/volley-batch/volley/worker/workdir"
 )
 
 // endPatience is how long a warm program has to exit after it was told that no more records come. Then it is
@@ -24,7 +26,10 @@ type WarmProgram struct {
 	prep    *Prepared
 	devices devices.Assignment
 	// exec has its directory. Its task is a copy of the one for which it was started.
-	exec execution
+	exec   execution
+	guests workdir.Guests // the later tasks that it has served there
+	// failedAttempt is the lowest number of an attempt in which it has failed a record; 0: none.
+	failedAttempt uint32
 
 	session *warm.Session
 	pipes   *warm.Pipes // nil: it uses the socket
@@ -65,6 +70,19 @@ func (w *WarmProgram) Serves(prep *Prepared, on devices.Assignment) bool {
 	return w.prep == prep && slices.Equal(w.devices.Positions, on.Positions) && !w.IsDismissed() && !isClosed(w.exited)
 }
 
+// noteFailedRecord records that it has answered a record with an error.
+func (w *WarmProgram) noteFailedRecord(attempt uint32) {
+	if w.failedAttempt == 0 || attempt < w.failedAttempt {
+		w.failedAttempt = attempt
+	}
+}
+
+// isSuspectFor reports whether it has failed records in an earlier attempt than this, of any task. The cause may
+// be its own state, such as a lost device, and then a retry in it would be none.
+func (w *WarmProgram) isSuspectFor(attempt uint32) bool {
+	return w.failedAttempt != 0 && w.failedAttempt < attempt
+}
+
 // Dismiss has its slot end it, as soon as that has no task.
 func (w *WarmProgram) Dismiss() { w.dismiss.Do(func() { close(w.dismissed) }) }
 
@@ -97,6 +115,18 @@ func (w *WarmProgram) end() {
 	timer := time.AfterFunc(endPatience, func() { w.proc.stop("it has no more records") })
 	defer timer.Stop()
 	<-w.exited
+}
+
+// warmEnd is why the process of a warm program had to be replaced.
+type warmEnd struct {
+	cause string
+	// isCrash: nobody wanted it, so it is worth a warning and not only a line in the log.
+	isCrash bool
+}
+
+// warmEndOf describes a process that has ended with r, although the worker had more records for it.
+func warmEndOf(r *Result) warmEnd {
+	return warmEnd{cause: describeFailure(r, ""), isCrash: r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED}
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -3,6 +3,8 @@
 package executor
 
 import (
+	"bytes"
+
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -17,6 +19,8 @@ type warmRecords struct {
 	files   bool         // the records are files
 	objects *fetch.Claim // nil: they are not objects in S3
 	stopped <-chan struct{}
+	// hadNonUTF8Name: the name of some file was not UTF-8.
+	hadNonUTF8Name bool
 }
 
 func (w *warmRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
@@ -26,11 +30,26 @@ func (w *warmRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
 			return dst, err
 		}
 	}
-	dst, err := w.reader.AppendJSON(dst, record)
-	if err != nil && w.files { // it has changed or gone since the submit
-		err = &warm.RecordError{Err: err}
+	if w.files {
+		return w.appendFile(dst, record)
 	}
-	return dst, err
+	return w.reader.AppendJSON(dst, record)
+}
+
+func (w *warmRecords) appendFile(dst []byte, record uint64) ([]byte, error) {
+	line, err := w.reader.AppendJSON(dst, record)
+	if err != nil { // it has changed or gone since the submit
+		return dst, &warm.RecordError{Err: err}
+	}
+	if !bytes.Contains(line[len(dst):], []byte(`\ufffd`)) { // which stands for a byte that is not UTF-8
+		return line, nil
+	}
+	file, err := w.reader.Point(record)
+	if err != nil {
+		return dst, &warm.RecordError{Err: err}
+	}
+	w.hadNonUTF8Name = w.hadNonUTF8Name || hasNonUTF8Name(file)
+	return appendFileRecord(dst, file), nil
 }
 
 func (w *warmRecords) Done(offset uint64, row []byte) {

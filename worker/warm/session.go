@@ -35,6 +35,8 @@ type Status struct {
 	InDoubt bool
 	// Unconfirmed is InDoubt, or that its only line so far has nothing to be compared with.
 	Unconfirmed bool
+	// RepeatsID: its last line had the identifier of its record, which the record before did not have.
+	RepeatsID bool
 	// Holds is how many records it has not answered.
 	Holds int
 	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
@@ -63,6 +65,7 @@ type Session struct {
 	progressed            bool   // since is out of date
 	lineID                uint64 // of the last record on the program's standard input
 	order                 lineOrder
+	repeatsID             bool // see Status
 }
 
 // NewSession returns the session of a process that is about to start.
@@ -123,7 +126,7 @@ func (s *Session) Status() Status {
 			st.MidLineSince = since
 		}
 	}
-	st.Unconfirmed = s.order.isUnconfirmed()
+	st.Unconfirmed, st.RepeatsID = s.order.isUnconfirmed(), s.repeatsID
 	st.InDoubt = st.InDoubt || st.Ended && st.Unconfirmed // no second line will come
 	return st
 }
@@ -379,6 +382,7 @@ func (s *Session) acceptRow(a *answer) error {
 	if err != nil {
 		return err
 	}
+	s.repeatsID = proven
 	if proven || len(s.order.novel) == 0 {
 		q.endWithholding(true)
 	}
