@@ -108,6 +108,9 @@ const minPing = 5 * time.Second
 // leads, or until ctx ends. The server runs until Close, regardless of ctx.
 func Open(ctx context.Context, c Config) (*Server, error) { return open(ctx, c, probe) }
 
+// LockPath returns the path of the dirlock that a coordinator holds on its Config.DataDir.
+func LockPath(dataDir string) string { return journal.LockPath(filepath.Join(dataDir, "journal")) }
+
 func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

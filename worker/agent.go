@@ -323,6 +323,10 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.shutdown(true)
 	case <-a.detach:
 		a.detachTasks()
+	case <-a.dir.lock.Lost():
+		err = a.dir.lock.Check()
+		a.log.Error("worker has lost its data directory", "error", err)
+		a.shutdown(false)
 	case err = <-refused:
 		a.log.Error("coordinator refuses this worker", "error", rpcErrorText(err))
 		a.shutdown(false)

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gofrs/flock"
 	"github.com/google/uuid"
 
 	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/imagestore"
 )
@@ -27,9 +27,28 @@ var ErrInUse = errors.New("used by another worker")
 // dataDir is the locked data directory of a worker.
 type dataDir struct {
 	root   string // absolute
-	lock   *flock.Flock
+	lock   *dirlock.Lock
 	nodeID string
 	epoch  uint64 // grows with every process that opens the directory
+}
+
+// LockPaths returns the paths of the dirlocks in a data directory: the worker's, then its supervisor's.
+func LockPaths(dir string) []string {
+	return []string{filepath.Join(dir, "lock"), executor.SupervisorLockPath(dir)}
+}
+
+// lockDataDir takes the worker's lock. Tasks that have outlived a worker on another machine still write in
+// the directory, and cannot be adopted from here, so their supervisor keeps it too.
+func lockDataDir(dir string) (*dirlock.Lock, error) {
+	ctx, paths := context.Background(), LockPaths(dir)
+	lock, err := dirlock.Acquire(ctx, paths[0], dirlock.Options{Inner: paths[1:]})
+	if err != nil {
+		return nil, err
+	}
+	if holder, _, _ := dirlock.FindHolder(ctx, paths[1]); holder.Elsewhere { // the supervisor reports errors of its lock
+		return nil, errors.Join(&dirlock.HeldError{Dir: dir, Holder: holder}, lock.Release())
+	}
+	return lock, nil
 }
 
 func openDataDir(dir string) (*dataDir, error) {
@@ -40,18 +59,14 @@ func openDataDir(dir string) (*dataDir, error) {
 	if err := os.MkdirAll(abs, 0o755); err != nil {
 		return nil, fmt.Errorf("worker: data directory: %w", err)
 	}
-	d := &dataDir{root: abs, lock: flock.New(filepath.Join(abs, "lock"))}
-	ok, err := d.lock.TryLock()
+	lock, err := lockDataDir(abs)
+	if held, ok := errors.AsType[*dirlock.HeldError](err); ok {
+		return nil, fmt.Errorf("%s is %w (%s); stop it or name another directory", abs, ErrInUse, held.Holder)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("worker: lock of data directory %s: %w", abs, err)
+		return nil, fmt.Errorf("worker: data directory: %w", err)
 	}
-	if !ok {
-		holder := ""
-		if pid := d.read("pid"); pid != "" {
-			holder = " (process " + pid + ")"
-		}
-		return nil, fmt.Errorf("%s is %w%s; stop it or name another directory", abs, ErrInUse, holder)
-	}
+	d := &dataDir{root: abs, lock: lock}
 	if err := errors.Join(atomicfile.RemoveLeftovers(abs), d.identify()); err != nil {
 		return nil, errors.Join(err, d.close())
 	}
@@ -108,7 +123,7 @@ func (d *dataDir) write(name, text string) error {
 }
 
 func (d *dataDir) close() error {
-	if err := d.lock.Unlock(); err != nil {
+	if err := d.lock.Release(); err != nil {
 		return fmt.Errorf("worker: unlock data directory: %w", err)
 	}
 	return nil

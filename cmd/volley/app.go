@@ -22,6 +22,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/embedded"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
@@ -328,6 +329,9 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.givenJobs(),
 		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
+		OnOwnerSilent: func(owner dirlock.Holder, left time.Duration) {
+			fmt.Fprintf(a.err, "%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)\n", dir, owner, render.Duration(left.Round(time.Second)))
+		},
 		OnImagesBusy: func() { fmt.Fprintf(a.err, "`volley image` is at work in %s; waiting (Ctrl-C to stop)\n", dir) },
 		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(),
 	})

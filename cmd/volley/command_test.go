@@ -260,7 +260,7 @@ func TestFreeWorkerDir(t *testing.T) {
 	state := t.TempDir()
 	env := func(name string) string { return map[string]string{"XDG_STATE_HOME": state}[name] }
 	get := func() (string, func()) {
-		dir, _, release, err := freeWorkerDir(env, "127.0.0.1:7480")
+		dir, _, release, err := freeWorkerDir(t.Context(), env, "127.0.0.1:7480")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/gossip"
 	"github.com/volley-batch/volley/internal/systemd"
 )
@@ -138,7 +140,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 // serveCluster runs a coordinator that is a member of a cluster.
 func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 	if c.Audit, err = openAudit(c.DataDir); err != nil {
-		return err
+		return inUseError(c.Listen, err)
 	}
 	defer func() { err = errors.Join(err, c.Audit.Close()) }()
 	s, err := coordinator.Open(ctx, c)
@@ -194,11 +196,18 @@ func inUseError(listen string, err error) error {
 		return &client.Error{Kind: client.Refused, Err: coordinator.ErrMetrics, Msg: err.Error() + "; choose another address with --http, or none with --http off"}
 	case errors.Is(err, syscall.EADDRINUSE):
 		return &client.Error{Kind: client.Refused, Err: syscall.EADDRINUSE, Msg: listen + " is in use: another process listens there; stop it, or choose another address with --listen"}
+	case errors.Is(err, dirlock.ErrNoLocks):
+		return noLocksError(err)
 	case errors.Is(err, journal.ErrLocked):
 		// Do not wrap err: it would map to the exit status for machine faults.
 		return &client.Error{Kind: client.Refused, Err: journal.ErrLocked, Msg: err.Error()}
 	}
 	return err
+}
+
+// noLocksError adds the remedy to a server's dirlock.ErrNoLocks.
+func noLocksError(err error) error {
+	return &configError{fmt.Errorf("%w; name a directory on another file system with --data", err)}
 }
 
 // tokenFor returns the token of an address, which is kept across restarts so that workers and

@@ -292,5 +292,5 @@ func renewCertificateLoop(ctx context.Context, ca *pki.CA, dir string, log *slog
 
 // openAudit opens the audit log of a coordinator.
 func openAudit(data string) (*audit.Log, error) {
-	return audit.Open(filepath.Join(data, auditDir), audit.Options{})
+	return audit.Open(filepath.Join(data, auditDir), audit.Options{InnerLocks: []string{coordinator.LockPath(data)}})
 }

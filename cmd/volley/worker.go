@@ -16,13 +16,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gofrs/flock"
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/systemd"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -186,7 +186,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		_ = probe.Close()
 	}
 	if c.DataDir == "" {
-		dir, n, release, err := freeWorkerDir(a.getenv, addr)
+		dir, n, release, err := freeWorkerDir(ctx, a.getenv, addr)
 		if err != nil {
 			return err
 		}
@@ -225,6 +225,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	}
 	c.RemoteShell = c.Supervisor[0]
 	agent, err = worker.New(*c)
+	if errors.Is(err, dirlock.ErrNoLocks) {
+		return noLocksError(err)
+	}
 	if errors.Is(err, worker.ErrInUse) {
 		return &client.Error{Kind: client.Refused, Err: err, Msg: err.Error()}
 	}
@@ -357,7 +360,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 // freeWorkerDir picks the user's first unlocked worker directory for the address, so that a
 // restarted worker finds its spool and a second worker gets another directory. The lock is held
 // until release or the end of the process.
-func freeWorkerDir(getenv func(string) string, addr string) (dir string, n int, release func(), err error) {
+func freeWorkerDir(ctx context.Context, getenv func(string) string, addr string) (dir string, n int, release func(), err error) {
 	base := getenv("XDG_STATE_HOME")
 	if base == "" {
 		home, err := os.UserHomeDir()
@@ -376,15 +379,17 @@ func freeWorkerDir(getenv func(string) string, addr string) (dir string, n int, 
 	const most = 1000
 	for n := 1; n <= most; n++ {
 		dir := filepath.Join(base, strconv.Itoa(n))
-		l := flock.New(dir + ".lock")
-		ok, err := l.TryLock()
-		if err != nil {
+		// With a shared home, the workers of other machines have directories here too.
+		l, err := dirlock.Acquire(ctx, dir+".lock", dirlock.Options{Inner: worker.LockPaths(dir), SkipRecent: true})
+		if err == nil {
+			return dir, n, func() { _ = l.Release() }, nil
+		}
+		if errors.Is(err, dirlock.ErrNoLocks) {
+			return "", 0, nil, noLocksError(err)
+		}
+		if _, held := errors.AsType[*dirlock.HeldError](err); !held {
 			return "", 0, nil, fmt.Errorf("worker directory: %w", err)
 		}
-		if ok {
-			return dir, n, func() { _ = l.Close() }, nil
-		}
-		_ = l.Close()
 	}
 	return "", 0, nil, fmt.Errorf("worker directory: %d workers of %s are already running; name another with --data", most, addr)
 }

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -103,7 +104,7 @@ func TestBackupDamaged(t *testing.T) {
 			t.Fatalf("seed %d, attempt %d: restored", seed, i)
 		}
 		left, err := os.ReadDir(dir)
-		if err != nil || len(left) > 1 || len(left) == 1 && left[0].Name() != "LOCK" {
+		if err != nil || slices.ContainsFunc(left, func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), "LOCK") }) {
 			t.Fatalf("left behind: %v, %v", left, err)
 		}
 	}

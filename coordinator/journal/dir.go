@@ -3,6 +3,7 @@
 package journal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,13 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/gofrs/flock"
-
 	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/dirlock"
 )
 
 const (
@@ -30,7 +28,7 @@ const (
 // directory is a journal's directory, locked.
 type directory struct {
 	path string
-	lock *flock.Flock
+	lock *dirlock.Lock
 	// fresh is set if no record was ever acknowledged here.
 	fresh bool
 	// joining: the node waits to be admitted to a cluster. Its log may be empty.
@@ -66,6 +64,12 @@ func openDirectory(path, node string) (_ *directory, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.lock.WasAbandoned() {
+		// A full disk must not keep the journal shut: the former holder is most likely dead.
+		if err := replaceByCopy(filepath.Join(path, logFile)); err != nil && !errors.Is(err, fs.ErrNotExist) && !isDiskFull(err) {
+			return nil, fmt.Errorf("take over the journal: %w", err)
+		}
+	}
 	err = checkLogFile(filepath.Join(path, logFile))
 	switch {
 	case err == nil:
@@ -82,31 +86,41 @@ func openDirectory(path, node string) (_ *directory, err error) {
 	return d, nil
 }
 
-func (d *directory) acquire() error {
-	name := filepath.Join(d.path, lockFile)
-	d.lock = flock.New(name, flock.SetPermissions(0o600))
-	ok, err := d.lock.TryLock()
+// LockPath returns the path of the dirlock of the journal in dir.
+func LockPath(dir string) string { return filepath.Join(dir, lockFile) }
+
+func (d *directory) acquire() (err error) {
+	d.lock, err = dirlock.Acquire(context.Background(), LockPath(d.path), dirlock.Options{})
+	if held, ok := errors.AsType[*dirlock.HeldError](err); ok {
+		return fmt.Errorf("%w: %s is locked by %s; stop it or use another directory", ErrLocked, d.path, held.Holder)
+	}
+	return err
+}
+
+// replaceByCopy puts a copy in the place of a file. A former holder of the lock that wakes up in the middle of
+// a write then finishes it in the old file.
+func replaceByCopy(name string) error {
+	old, err := os.Open(name)
 	if err != nil {
-		return fmt.Errorf("lock %s: %w", name, err)
+		return err
 	}
-	if !ok {
-		pid, _ := os.ReadFile(name) // the holder may be about to write it
-		who := strings.TrimSpace(string(pid))
-		if who == "" {
-			who = "unknown"
-		}
-		return fmt.Errorf("%w: %s is locked by process %s; stop it or use another directory", ErrLocked, d.path, who)
+	defer old.Close()
+	if err := atomicfile.RemoveLeftovers(filepath.Dir(name)); err != nil {
+		return err
 	}
-	// The PID is only for error messages: the lock ends with the process.
-	if err := os.WriteFile(name, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o600); err != nil {
-		_ = d.lock.Unlock()
-		return fmt.Errorf("write %s: %w", name, err)
+	replacement, err := atomicfile.Create(name, 0o600)
+	if err != nil {
+		return err
 	}
-	return nil
+	defer replacement.Discard()
+	if _, err := io.Copy(replacement, old); err != nil {
+		return err
+	}
+	return replacement.Commit()
 }
 
 func (d *directory) release() error {
-	if err := d.lock.Unlock(); err != nil {
+	if err := d.lock.Release(); err != nil {
 		return fmt.Errorf("unlock %s: %w", d.path, err)
 	}
 	return nil

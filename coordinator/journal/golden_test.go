@@ -5,6 +5,7 @@ package journal_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -44,7 +45,7 @@ func writeGoldenFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	trim(t, filepath.Join(dir, "raft.db"))
-	if err := os.Remove(filepath.Join(dir, "LOCK")); err != nil {
+	if err := errors.Join(os.Remove(filepath.Join(dir, "LOCK")), os.RemoveAll(filepath.Join(dir, "LOCK.owner"))); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(goldenDir); err != nil {

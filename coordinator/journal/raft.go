@@ -95,6 +95,13 @@ func OpenRaft(cfg RaftConfig) (*Raft, error) {
 		}
 		return nil, fmt.Errorf("open journal: %w", errors.Join(j.withRepairAdvice(err), j.dir.release()))
 	}
+	j.wg.Go(func() {
+		select {
+		case <-j.dir.lock.Lost():
+			j.fail(j.dir.lock.Check())
+		case <-j.done:
+		}
+	})
 	return j, nil
 }
 
@@ -115,6 +122,7 @@ func (j *Raft) open() error {
 	if j.store, err = openStore(j.cfg.Dir, j.fail); err != nil {
 		return err
 	}
+	j.store.lock = j.dir.lock
 	j.store.inject, j.store.done, j.store.log, j.store.failWhenFull = j.cfg.inject, j.done, j.cfg.Logger, j.cfg.FailWhenFull
 	if err := recoverFault(func() error { return checkStable(j.store.bolt) }); err != nil {
 		return &fileError{"read", j.store.path, err}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/raft"
 )
@@ -121,7 +122,7 @@ func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
 	if err != nil {
 		return info, fmt.Errorf("restore: %w", err)
 	}
-	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == lockFile }) // left by an earlier attempt
+	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), lockFile) }) // left by an earlier attempt
 	if len(found) > 0 {
 		return info, fmt.Errorf("restore: %s is not empty: name a new directory", dir)
 	}

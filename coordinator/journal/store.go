@@ -3,6 +3,7 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"github.com/volley-batch/volley/internal/dirlock"
 )
 
 const (
@@ -44,6 +47,8 @@ type store struct {
 	bolt   *raftboltdb.BoltStore
 	path   string
 	failed func(error)
+	// lock is that of the directory. It is nil for a store that raft does not run on.
+	lock *dirlock.Lock
 	// inject, in tests, may return an error in place of an operation.
 	inject func(op string) error
 	syncs  atomic.Uint64
@@ -114,14 +119,22 @@ func (s *store) do(op string, f func() error, benign ...error) error {
 	return s.guard(op, func() error { return s.try(op, f) }, benign...)
 }
 
-// try runs an operation, or fails it for a test.
+// try runs an operation while this process has the lock, or fails it for a test.
 func (s *store) try(op string, f func() error) error {
 	if s.inject != nil {
 		if err := s.inject(op); err != nil {
 			return err
 		}
 	}
-	return f()
+	if s.lock == nil {
+		return f()
+	}
+	if err := s.lock.Check(); err != nil {
+		return err
+	}
+	err := f()
+	// If the lock was lost meanwhile, the next holder may not have what was written.
+	return cmp.Or(s.lock.Check(), err)
 }
 
 func (s *store) guard(op string, f func() error, benign ...error) error {

@@ -3,6 +3,7 @@
 package journal
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,10 +16,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gofrs/flock"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"github.com/volley-batch/volley/internal/dirlock"
 )
 
 // Verified is what Verify has read.
@@ -50,22 +52,14 @@ type VerifiedSnapshot struct {
 	nodes []string
 }
 
-// Holder reports whether a process has the directory open, and the PID that it
-// recorded. It writes nothing.
+// Holder reports whether a process has the directory open, and its PID if that is known, followed by its host
+// if that is another machine. It writes nothing.
 func Holder(dir string) (pid string, held bool, err error) {
-	name := filepath.Join(dir, lockFile)
-	lock := flock.New(name, flock.SetFlag(os.O_RDONLY))
-	free, err := lock.TryRLock()
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "", false, nil
-	case err != nil:
-		return "", false, fmt.Errorf("look at the lock %s: %w", name, err)
-	case free:
-		return "", false, lock.Close()
+	h, held, err := dirlock.FindHolder(context.Background(), LockPath(dir))
+	if h.PID != 0 {
+		pid = strings.TrimPrefix(h.String(), "process ")
 	}
-	b, _ := os.ReadFile(name) // the PID is only informative
-	return strings.TrimSpace(string(b)), true, lock.Close()
+	return pid, held, err
 }
 
 // Verify checks a journal that no process has open, and writes nothing: the

@@ -3,6 +3,7 @@
 package audit
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -15,8 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gofrs/flock"
-
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/text"
 )
 
@@ -51,6 +51,8 @@ func (e *Entry) Refused() bool { return e.Code != "OK" }
 
 // Options of a Log. The zero value means the defaults.
 type Options struct {
+	// InnerLocks is dirlock.Options.Inner for the lock of the directory.
+	InnerLocks []string
 	// MaxBytes of one file. Default: 64 MiB.
 	MaxBytes int64
 	// SyncEvery is the longest time that a line stays unsynced. Default: 1 s.
@@ -84,7 +86,7 @@ var genesis = strings.Repeat("0", 2*sha256.Size)
 type Log struct {
 	dir  string
 	opts Options
-	lock *flock.Flock
+	lock *dirlock.Lock
 	stop chan struct{}
 	done chan struct{}
 
@@ -129,18 +131,19 @@ func Open(dir string, o Options) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
-	l := &Log{dir: dir, opts: o, lock: flock.New(filepath.Join(dir, lockName), flock.SetPermissions(0o600)), stop: make(chan struct{}), done: make(chan struct{}), last: genesis}
-	switch ok, err := l.lock.TryLock(); {
-	case err != nil:
-		return nil, fmt.Errorf("open the audit log: %w", err)
-	case !ok:
-		return nil, fmt.Errorf("open the audit log: %s: %w", dir, ErrInUse)
+	lock, err := dirlock.Acquire(context.Background(), filepath.Join(dir, lockName), dirlock.Options{Inner: o.InnerLocks})
+	if held, ok := errors.AsType[*dirlock.HeldError](err); ok {
+		return nil, fmt.Errorf("open the audit log: %s: %w (%s)", dir, ErrInUse, held.Holder)
 	}
+	if err != nil {
+		return nil, fmt.Errorf("open the audit log: %w", err)
+	}
+	l := &Log{dir: dir, opts: o, lock: lock, stop: make(chan struct{}), done: make(chan struct{}), last: genesis}
 	if err := l.recoverTail(); err != nil {
 		if l.file != nil {
 			_ = l.file.Close()
 		}
-		_ = l.lock.Close()
+		_ = l.lock.Release()
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
 	go l.syncLoop()
@@ -335,6 +338,9 @@ func (l *Log) recordSuppressed() {
 
 // writeEntry writes a line. A line that was written in part is taken back.
 func (l *Log) writeEntry(e *Entry) error {
+	if err := l.lock.Check(); err != nil {
+		return err
+	}
 	if l.size >= l.opts.MaxBytes {
 		if err := l.rotate(); err != nil {
 			return err
@@ -447,7 +453,7 @@ func (l *Log) Close() error {
 	l.mu.Unlock()
 	close(l.stop)
 	<-l.done
-	return errors.Join(late, l.file.Sync(), l.file.Close(), l.lock.Close())
+	return errors.Join(late, l.file.Sync(), l.file.Close(), l.lock.Release())
 }
 
 func hashLine(line []byte) string {

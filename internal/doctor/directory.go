@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/gofrs/flock"
 )
 
 // Directory checks the data directory of a coordinator or a worker, or the state directory of
@@ -59,19 +57,6 @@ func Directory(ctx context.Context, dir string) (r Report) {
 func checkCommon(ctx context.Context, r *Report, dir string) {
 	checkPermissions(ctx, r, dir)
 	checkFreeSpace(r, dir)
-}
-
-// isLocked reports whether a process holds the lock, without disturbing it.
-func isLocked(path string) (bool, error) {
-	lock := flock.New(path, flock.SetFlag(os.O_RDONLY))
-	free, err := lock.TryRLock()
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	return !free, lock.Close()
 }
 
 func readTrimmed(path string) string {

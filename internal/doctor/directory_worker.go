@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/spool"
@@ -17,12 +18,12 @@ import (
 
 // checkWorkerDir checks the directory of a worker.
 func checkWorkerDir(ctx context.Context, r *Report, dir string) {
-	used, err := isLocked(filepath.Join(dir, "lock"))
+	holder, used, err := dirlock.FindHolder(ctx, filepath.Join(dir, "lock"))
 	switch {
 	case err != nil:
 		r.fail("lock", dir, "run this as the user of the worker", "%v", err)
 	case used:
-		r.ok("lock", dir, "process %s has it open", readTrimmed(filepath.Join(dir, "pid")))
+		r.ok("lock", dir, "%s has it open", holder)
 	default:
 		r.ok("lock", dir, "no process has it open")
 	}

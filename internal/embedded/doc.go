@@ -5,6 +5,7 @@
 //
 //	.volley/
 //	  lock           held by the process that runs the coordinator
+//	  lock.owner/    which process that is, for other machines
 //	  endpoint.json  where it listens, and the token (mode 0600)
 //	  socket         a unix socket; loopback TCP where the path is too long
 //	  coordinator/   the journal
@@ -14,16 +15,17 @@
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //
-// One process owns the directory at a time: the one with the lock, which the kernel releases
-// whatever ends the process. [Open] takes the lock, or joins the instance of the process that has
+// One process owns the directory at a time: the one with the lock, see package dirlock. [Open]
+// takes the lock, or joins the instance of the process that has
 // it, so that `volley ls` in one terminal sees the sweep that runs in another. When an owner exits,
 // the joined processes lose their connection and call Open again: one of them becomes the owner,
-// and the jobs resume from the journal.
+// and the jobs resume from the journal. An owner on another machine cannot be joined: Open fails.
 //
 // # Blocking
 //
 // Open blocks until the coordinator is ready, a few tens of milliseconds, or for some seconds if
-// another process is just starting or stopping. Close blocks until the worker has stopped its
+// another process is just starting or stopping, and for ten if the last owner has died on another
+// machine. Close blocks until the worker has stopped its
 // tasks, which may take their grace period, and the journal is closed. It first waits up to two
 // seconds for other processes to read the final state of the jobs that they follow.
 //

@@ -100,10 +100,15 @@ func (in *Instance) IsFollowed(id string) bool {
 	return in.owner == nil || err == nil && in.owner.srv.Followed(n)
 }
 
-// IsOwnerGone reports whether a call failed because the directory's owner has exited. Open then
-// joins the next owner, or becomes it. The next owner refuses the old token, so an unauthenticated
-// call counts as well.
-func (in *Instance) IsOwnerGone(err error) bool { return in.owner == nil && isUnreachable(err) }
+// IsOwnerGone reports whether a call failed because the directory's owner has exited, or because this
+// process was the owner and has lost the directory. Open then joins the next owner, or becomes it. The
+// next owner refuses the old token, so an unauthenticated call counts as well.
+func (in *Instance) IsOwnerGone(err error) bool {
+	if in.owner != nil {
+		return in.owner.lock.Check() != nil
+	}
+	return isUnreachable(err)
+}
 
 func isUnreachable(err error) bool {
 	k := client.Kind(err)

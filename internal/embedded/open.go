@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/gofrs/flock"
-
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/internal/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -27,6 +27,9 @@ const (
 	// idleOwnerTimeout is how long an Open that needs a worker waits for an owner without one: most
 	// such owners print a list and exit.
 	idleOwnerTimeout = time.Second
+	// remoteOwnerTimeout is how long Open waits for an owner on another machine, which it cannot join: that
+	// may be a command that prints a list and exits.
+	remoteOwnerTimeout = 2 * time.Second
 	// lockPollInterval is how often a process looks whether another still has LocalImages.
 	lockPollInterval = 20 * time.Millisecond
 	// retryFor is short: an owner that stops answering has exited for good, and the directory can
@@ -61,6 +64,10 @@ type Config struct {
 	// seconds. The owner may be suspended, and Open keeps waiting. pid is 0 if unknown. Default:
 	// nothing.
 	OnUnresponsive func(pid int)
+
+	// OnOwnerSilent is called if the owner is on another machine and seems dead. Open takes the directory
+	// after the time that is left, unless the owner shows a sign of life. It may be nil.
+	OnOwnerSilent func(owner dirlock.Holder, left time.Duration)
 
 	// OnMigration is coordinator.Config.Moving.
 	OnMigration func(moved, total uint64)
@@ -138,39 +145,52 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	if err := d.prepare(); err != nil {
 		return nil, err
 	}
-	lock := flock.New(d.path("lock"), flock.SetPermissions(0o600))
 	begin := time.Now()
 	told := c.startUnresponsiveTimer(d)
 	defer told.Stop()
+	lockOptions := dirlock.Options{
+		Inner: append(worker.LockPaths(d.path("worker")), coordinator.LockPath(d.path("coordinator"))),
+		OnSilence: func(owner dirlock.Holder, left time.Duration) {
+			told.Stop()
+			if c.OnOwnerSilent != nil {
+				c.OnOwnerSilent(owner, left)
+			}
+		},
+	}
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		if c.Worker && areImagesOpen(d) {
 			told.Stop()
 			if err := c.awaitImagesClosed(ctx, d); err != nil {
-				_ = lock.Close()
 				return nil, err
 			}
 			begin = time.Now()
 		}
-		free, err := lock.TryLock()
-		if err != nil {
-			return nil, fmt.Errorf("lock %s: %w", d.path("lock"), err)
-		}
-		if free {
+		lock, err := dirlock.Acquire(ctx, d.path("lock"), lockOptions)
+		switch held, isHeld := errors.AsType[*dirlock.HeldError](err); {
+		case err == nil:
 			told.Stop()
 			in, err := startOwner(ctx, d, lock, c)
 			if err != nil {
-				_ = lock.Close()
+				_ = lock.Release()
 			}
 			return in, err
-		}
-		in, err := join(ctx, d, c, time.Since(begin) > idleOwnerTimeout)
-		if err == nil {
-			_ = lock.Close()
-			return in, nil
-		}
-		if !isTransient(err) || time.Since(begin) > ownerTimeout {
-			_ = lock.Close()
-			return nil, d.unresponsiveOwnerError(err)
+		case errors.Is(err, dirlock.ErrNoLocks):
+			return nil, &client.Error{Kind: client.Invalid, Err: err, Msg: err.Error() + "; keep the state on another file system with --dir"}
+		case !isHeld:
+			return nil, err
+		case held.Holder.Elsewhere:
+			if time.Since(begin) > remoteOwnerTimeout {
+				return nil, &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
+					"%v: run this command there, or when that process has ended; --dir names another place for the state", err)}
+			}
+		default:
+			in, err := join(ctx, d, c, time.Since(begin) > idleOwnerTimeout)
+			if err == nil {
+				return in, nil
+			}
+			if !isTransient(err) || time.Since(begin) > ownerTimeout {
+				return nil, d.unresponsiveOwnerError(err)
+			}
 		}
 		// The owner is starting or stopping. Poll, because a killed process would send no event.
 		t := time.NewTimer(pause)
@@ -178,7 +198,6 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 		case <-t.C:
 		case <-ctx.Done():
 			t.Stop()
-			_ = lock.Close()
 			return nil, ctx.Err()
 		}
 	}

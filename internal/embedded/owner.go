@@ -9,26 +9,26 @@ import (
 	"io"
 	"os"
 
-	"github.com/gofrs/flock"
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/worker"
 )
 
 // owner is the coordinator of this process.
 type owner struct {
 	srv  *coordinator.Server
-	lock *flock.Flock
+	lock *dirlock.Lock
 	done chan struct{}
 	// listen is Config.Listen. If it is set, other workers may join.
 	listen string
 }
 
 // startOwner starts the coordinator and the worker in this process, which holds the lock.
-func startOwner(ctx context.Context, d directory, lock *flock.Flock, c Config) (in *Instance, err error) {
+func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) (in *Instance, err error) {
 	if c.Token == "" {
 		c.Token = credential.Generate()
 	}
@@ -95,6 +95,8 @@ func (o *owner) watch(fail func(what string, err error)) {
 		if err != nil {
 			fail("the coordinator has stopped", err)
 		}
+	case <-o.lock.Lost():
+		fail("", o.lock.Check())
 	case <-o.done:
 	}
 }
@@ -103,6 +105,9 @@ func (o *owner) watch(fail func(what string, err error)) {
 // tasksGoOn it leaves the owners of files alone, because root's tasks still use them.
 func (o *owner) close(d directory, tasksGoOn bool) error {
 	close(o.done)
+	if o.lock.Check() != nil { // the files are the next owner's
+		return errors.Join(o.srv.Close(), o.lock.Release())
+	}
 	err := os.Remove(d.path("endpoint.json"))
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
@@ -112,5 +117,5 @@ func (o *owner) close(d directory, tasksGoOn bool) error {
 		d.chownToOwner()
 	}
 	// Unlock last: the next owner opens the same journal.
-	return errors.Join(err, o.lock.Close())
+	return errors.Join(err, o.lock.Release())
 }

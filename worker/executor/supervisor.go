@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -138,4 +139,9 @@ func shutDownSupervisor(c *supervisor.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), supervisor.ExitTimeout)
 	defer cancel()
 	return c.Shutdown(ctx)
+}
+
+// SupervisorLockPath returns the path of the dirlock of the supervisor in a worker's data directory.
+func SupervisorLockPath(dataDir string) string {
+	return supervisor.LockPath(filepath.Join(dataDir, supervisorDir))
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/bootid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -58,7 +59,7 @@ func Open(dir string) (*Store, error) {
 			return nil, fmt.Errorf("open blob store: %w", err)
 		}
 	}
-	s := &Store{dir: dir, boot: bootID(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int)}
+	s := &Store{dir: dir, boot: bootSuffix(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int)}
 	if err := s.sweepUnpacked(); err != nil {
 		return nil, fmt.Errorf("open blob store: %w", err)
 	}
@@ -289,6 +290,14 @@ func (s *Store) unpackedName(in *volleyv1.Input) (name, dir string) {
 	dir = filepath.Base(filepath.FromSlash(in.GetPath()))
 	sum := sha256.Sum256(append(bytes.Clone(in.GetDigest()), dir...))
 	return hex.EncodeToString(sum[:]) + s.boot + unpackedSuffix, dir
+}
+
+// bootSuffix is different after each start of the machine; empty: not known.
+func bootSuffix() string {
+	if id, _, ok := strings.Cut(bootid.Read(), "-"); ok {
+		return "." + id
+	}
+	return ""
 }
 
 // sweepUnpacked removes the archives that were unpacked in an earlier boot.

@@ -82,6 +82,9 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 	return client, nil
 }
 
+// LockPath returns the path of the dirlock that the supervisor of dir holds.
+func LockPath(dir string) string { return filepath.Join(dir, lockName) }
+
 // SpoolDir returns where the supervisor of dir stores the exits that no agent has acknowledged.
 func SpoolDir(dir string) string { return filepath.Join(dir, "spool") }
 

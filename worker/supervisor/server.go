@@ -10,15 +10,14 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/gofrs/flock"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/dirlock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
@@ -142,15 +141,11 @@ func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 		detachedAt: clock.Now(), idleSince: clock.Now(),
 	}
 	s.changed = sync.NewCond(&s.mu)
-	// The previous supervisor may still be ending.
-	lock := flock.New(filepath.Join(c.Dir, lockName), flock.SetPermissions(0o600))
-	short, cancel := context.WithTimeout(ctx, handshakeTimeout/2)
-	ok, err := lock.TryLockContext(short, 10*time.Millisecond)
-	cancel()
-	if !ok {
-		return fmt.Errorf("supervisor: another supervisor runs in %s: %w", c.Dir, err)
+	lock, err := awaitLock(ctx, c.Dir)
+	if err != nil {
+		return err
 	}
-	defer func() { _ = lock.Close() }() // with the process at the latest
+	defer func() { _ = lock.Release() }() // with the process at the latest
 	if err := s.readSpool(); err != nil {
 		return err
 	}
@@ -181,6 +176,22 @@ func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 	close(s.finished)
 	s.conns.Wait()
 	return err
+}
+
+// awaitLock takes the lock of the directory. It waits for the previous supervisor, which may still be ending.
+func awaitLock(ctx context.Context, dir string) (*dirlock.Lock, error) {
+	for begin := time.Now(); ; {
+		lock, err := dirlock.Acquire(ctx, LockPath(dir), dirlock.Options{})
+		if _, held := errors.AsType[*dirlock.HeldError](err); !held {
+			return lock, err
+		}
+		if time.Since(begin) > handshakeTimeout/2 {
+			return nil, fmt.Errorf("supervisor: another supervisor runs in %s: %w", dir, err)
+		}
+		if err := clock.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // readSpool reads the exits that an earlier supervisor could not deliver.
