@@ -715,6 +715,14 @@ type JobSpec struct {
 	// Those clients did not record the spelling of numbers either, see
 	// Value.text.
 	FindsOpened bool `protobuf:"varint,32,opt,name=finds_opened,json=findsOpened,proto3" json:"finds_opened,omitempty"`
+	// Must be set if a placeholder has a format. That is written
+	// `{param!:03d}`, with Python's format specification after the colon; a job
+	// file has `{param:03d}`, which is text here. Needs Hello.knows_written_values.
+	HasFormats bool `protobuf:"varint,50,opt,name=has_formats,json=hasFormats,proto3" json:"has_formats,omitempty"`
+	// The command runs a script for Slurm, and tasks get the variables that sbatch
+	// sets. Not part of the identity of a point. Not with `multi_node`, which has
+	// its own. Needs Hello.knows_written_values.
+	SlurmEnv bool `protobuf:"varint,51,opt,name=slurm_env,json=slurmEnv,proto3" json:"slurm_env,omitempty"`
 	// Absolute working directory of all tasks. It is part of the identity of
 	// every point, because the tasks leave their work there. Empty: every attempt
 	// has its own directory, which is kept if the task leaves files in it.
@@ -914,6 +922,20 @@ func (x *JobSpec) GetShared() bool {
 func (x *JobSpec) GetFindsOpened() bool {
 	if x != nil {
 		return x.FindsOpened
+	}
+	return false
+}
+
+func (x *JobSpec) GetHasFormats() bool {
+	if x != nil {
+		return x.HasFormats
+	}
+	return false
+}
+
+func (x *JobSpec) GetSlurmEnv() bool {
+	if x != nil {
+		return x.SlurmEnv
 	}
 	return false
 }
@@ -2457,7 +2479,11 @@ type Param struct {
 	Axis isParam_Axis `protobuf_oneof:"axis"`
 	// Expression over other parameters; where it is false the point does not
 	// have this parameter. Empty: always there.
-	When          string `protobuf:"bytes,6,opt,name=when,proto3" json:"when,omitempty"`
+	When string `protobuf:"bytes,6,opt,name=when,proto3" json:"when,omitempty"`
+	// The name in the job file, such as "model.depth", as in Table.headers: `name`
+	// is then its alias. Empty: they are the same. Needs
+	// Hello.knows_written_values.
+	WrittenName   string `protobuf:"bytes,7,opt,name=written_name,json=writtenName,proto3" json:"written_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2545,6 +2571,13 @@ func (x *Param) GetRepeat() uint64 {
 func (x *Param) GetWhen() string {
 	if x != nil {
 		return x.When
+	}
+	return ""
+}
+
+func (x *Param) GetWrittenName() string {
+	if x != nil {
+		return x.WrittenName
 	}
 	return ""
 }
@@ -2940,9 +2973,12 @@ type DataSet struct {
 	EarlierRows []*EarlierRows `protobuf:"bytes,10,rep,name=earlier_rows,json=earlierRows,proto3" json:"earlier_rows,omitempty"`
 	// One file that workers have to read at the submitter's path, to check that
 	// they can. Empty: there is none.
-	SharedPath    string `protobuf:"bytes,11,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SharedPath string `protobuf:"bytes,11,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
+	// Tasks get numbers of records as parameters that an older worker would write
+	// in another way, such as 1 for 1.0. Needs Hello.knows_written_values.
+	WrittenNumbers bool `protobuf:"varint,20,opt,name=written_numbers,json=writtenNumbers,proto3" json:"written_numbers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DataSet) Reset() {
@@ -3050,6 +3086,13 @@ func (x *DataSet) GetSharedPath() string {
 		return x.SharedPath
 	}
 	return ""
+}
+
+func (x *DataSet) GetWrittenNumbers() bool {
+	if x != nil {
+		return x.WrittenNumbers
+	}
+	return false
 }
 
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
@@ -5166,8 +5209,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x13volley/v1/tag.proto\"\xc7\n" +
-	"\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x13volley/v1/tag.proto\"\x91\v\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5187,7 +5229,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06metric\x18\r \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x1a\n" +
 	"\bpriority\x18\x0e \x01(\x05R\bpriority\x12\x1c\n" +
 	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\x12!\n" +
-	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12\x18\n" +
+	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12%\n" +
+	"\vhas_formats\x182 \x01(\bB\x04\x80\xd3\x18\bR\n" +
+	"hasFormats\x12!\n" +
+	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x12\x18\n" +
 	"\aworkdir\x18\x0f \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x12(\n" +
@@ -5318,7 +5363,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x18\n" +
 	"\x04json\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\x04json\x12*\n" +
 	"\x0ein_text_column\x18\a \x01(\bB\x04\x80\xd3\x18\aR\finTextColumnB\x06\n" +
-	"\x04kind\"\xef\x01\n" +
+	"\x04kind\"\x98\x02\n" +
 	"\x05Param\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\achoices\x18\x02 \x01(\v2\x12.volley.v1.ChoicesH\x00R\achoices\x128\n" +
@@ -5326,7 +5371,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"floatRange\x122\n" +
 	"\tint_range\x18\x04 \x01(\v2\x13.volley.v1.IntRangeH\x00R\bintRange\x12\x18\n" +
 	"\x06repeat\x18\x05 \x01(\x04H\x00R\x06repeat\x12\x12\n" +
-	"\x04when\x18\x06 \x01(\tR\x04whenB\x06\n" +
+	"\x04when\x18\x06 \x01(\tR\x04when\x12'\n" +
+	"\fwritten_name\x18\a \x01(\tB\x04\x80\xd3\x18\bR\vwrittenNameB\x06\n" +
 	"\x04axis\"3\n" +
 	"\aChoices\x12(\n" +
 	"\x06values\x18\x01 \x03(\v2\x10.volley.v1.ValueR\x06values\"n\n" +
@@ -5355,7 +5401,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bencoding\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\x12%\n" +
 	"\vserve_lines\x18\v \x01(\bB\x04\x80\xd3\x18\aR\n" +
-	"serveLines\"\xd7\x03\n" +
+	"serveLines\"\x86\x04\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -5371,7 +5417,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\fearlier_rows\x18\n" +
 	" \x03(\v2\x16.volley.v1.EarlierRowsB\x04\x80\xd3\x18\aR\vearlierRows\x12%\n" +
 	"\vshared_path\x18\v \x01(\tB\x04\x80\xd3\x18\aR\n" +
-	"sharedPath\"M\n" +
+	"sharedPath\x12-\n" +
+	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +

@@ -1250,9 +1250,13 @@ type Hello struct {
 	KnowsQueuedLeases bool `protobuf:"varint,25,opt,name=knows_queued_leases,json=knowsQueuedLeases,proto3" json:"knows_queued_leases,omitempty"`
 	// It knows JobSpec.aws. Other workers get no tasks of such jobs. A coordinator
 	// that does not know this field keeps it.
-	KnowsAwsJobs  bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KnowsAwsJobs bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
+	// It knows JobSpec.has_formats, JobSpec.slurm_env, Param.written_name and
+	// DataSet.written_numbers. Other workers get no tasks of jobs with these. A
+	// coordinator that does not know this field keeps it.
+	KnowsWrittenValues bool `protobuf:"varint,40,opt,name=knows_written_values,json=knowsWrittenValues,proto3" json:"knows_written_values,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1428,6 +1432,13 @@ func (x *Hello) GetKnowsQueuedLeases() bool {
 func (x *Hello) GetKnowsAwsJobs() bool {
 	if x != nil {
 		return x.KnowsAwsJobs
+	}
+	return false
+}
+
+func (x *Hello) GetKnowsWrittenValues() bool {
+	if x != nil {
+		return x.KnowsWrittenValues
 	}
 	return false
 }
@@ -3835,7 +3846,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xd2\x05\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x84\x06\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3858,7 +3869,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
 	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
 	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
-	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\"|\n" +
+	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x120\n" +
+	"\x14knows_written_values\x18( \x01(\bR\x12knowsWrittenValues\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
