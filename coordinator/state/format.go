@@ -29,7 +29,7 @@ const (
 	// stamps them with any number from here to BaseFormat, and all mean BaseFormat.
 	MinStamp = 1
 
-	newestFormat = 7
+	newestFormat = 8
 )
 
 // Formats of the features that the engine leaves out, or defers, while some coordinator cannot read
@@ -63,6 +63,8 @@ const (
 	FormatQueuedLeases = 7
 	// FormatPools adds the settings of pools, and leases in the pools of their queue.
 	FormatPools = 7
+	// FormatProvenance adds the project of a job, the paths that it watches and the results that it depends on.
+	FormatProvenance = 8
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:

@@ -41,6 +41,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareMessage(&spec.PlaceUse, earlier.GetPlaceUse())
 	shareMessage(&spec.Origin, earlier.GetOrigin())
 	shareMessage(&spec.Aws, earlier.GetAws())
+	shareMessage(&spec.Provenance, earlier.GetProvenance())
 	shareMessage(&spec.Container, earlier.GetContainer())
 }
 

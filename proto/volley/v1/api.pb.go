@@ -457,7 +457,7 @@ type SubmitJobRequest struct {
 	// none.
 	IdempotencyKey string `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Reuse the results of points that succeeded in earlier jobs of the same
-	// name, by point identity. With a certificate, only of the caller's own jobs.
+	// name and project, by point identity. With a certificate, only of the caller's own jobs.
 	Reuse bool `protobuf:"varint,3,opt,name=reuse,proto3" json:"reuse,omitempty"`
 	// With `reuse`: also reuse results that another command, program or
 	// environment produced for the same parameters or records.
@@ -668,9 +668,18 @@ type PlanJobResponse struct {
 	Records *RecordPlan `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
 	// Names of the inputs that the job previous_job_id did not have. Older
 	// coordinators say so only in reasons.
-	NewInputs     []string `protobuf:"bytes,12,rep,name=new_inputs,json=newInputs,proto3" json:"new_inputs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NewInputs []string `protobuf:"bytes,12,rep,name=new_inputs,json=newInputs,proto3" json:"new_inputs,omitempty"`
+	// Why each task has to run, by first index; at most 1,000 runs. Empty for a
+	// map whose records are reused one by one.
+	RunReasons []*RunReason `protobuf:"bytes,13,rep,name=run_reasons,json=runReasons,proto3" json:"run_reasons,omitempty"`
+	// For users: what is not watched, and how to say what should be.
+	Hints []string `protobuf:"bytes,14,rep,name=hints,proto3" json:"hints,omitempty"`
+	// As in Provenance.
+	Outputs []string `protobuf:"bytes,15,rep,name=outputs,proto3" json:"outputs,omitempty"`
+	// False: a coordinator is of a version that ignores JobSpec.provenance.
+	KnowsProvenance bool `protobuf:"varint,16,opt,name=knows_provenance,json=knowsProvenance,proto3" json:"knows_provenance,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -787,6 +796,96 @@ func (x *PlanJobResponse) GetNewInputs() []string {
 	return nil
 }
 
+func (x *PlanJobResponse) GetRunReasons() []*RunReason {
+	if x != nil {
+		return x.RunReasons
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetHints() []string {
+	if x != nil {
+		return x.Hints
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetOutputs() []string {
+	if x != nil {
+		return x.Outputs
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetKnowsProvenance() bool {
+	if x != nil {
+		return x.KnowsProvenance
+	}
+	return false
+}
+
+// RunReason says why consecutive tasks have to run.
+type RunReason struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	First uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// For users, e.g. "new" or "train.py changed since job 4".
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunReason) Reset() {
+	*x = RunReason{}
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunReason) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunReason) ProtoMessage() {}
+
+func (x *RunReason) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunReason.ProtoReflect.Descriptor instead.
+func (*RunReason) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RunReason) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *RunReason) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *RunReason) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // RecordPlan counts records as PlanJobResponse counts tasks.
 type RecordPlan struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -803,7 +902,7 @@ type RecordPlan struct {
 
 func (x *RecordPlan) Reset() {
 	*x = RecordPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +914,7 @@ func (x *RecordPlan) String() string {
 func (*RecordPlan) ProtoMessage() {}
 
 func (x *RecordPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +927,7 @@ func (x *RecordPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
 func (*RecordPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RecordPlan) GetTotal() uint64 {
@@ -892,7 +991,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1003,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1016,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -962,7 +1061,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -974,7 +1073,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -987,7 +1086,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -1027,7 +1126,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1138,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1151,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -1112,7 +1211,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1223,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1236,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1230,7 +1329,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1341,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1354,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1388,7 +1487,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1499,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1512,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1442,7 +1541,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1553,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1566,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -1508,7 +1607,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1619,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1632,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -1561,7 +1660,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1672,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1685,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -1612,7 +1711,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1723,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1736,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -1658,7 +1757,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1670,7 +1769,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1683,7 +1782,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -1708,7 +1807,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1819,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1832,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 type TerminateJobRequest struct {
@@ -1746,7 +1845,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1857,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1870,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -1796,7 +1895,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1907,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1920,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 type RerunJobRequest struct {
@@ -1835,7 +1934,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +1946,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +1959,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -1886,7 +1985,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1997,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2010,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -1931,7 +2030,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2042,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2055,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -1974,7 +2073,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2085,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2098,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 type ReadLogsRequest struct {
@@ -2027,7 +2126,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2138,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2151,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -2121,7 +2220,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2232,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2245,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -2199,7 +2298,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2310,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2323,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -2281,7 +2380,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2392,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2405,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -2334,7 +2433,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2445,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2458,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -2390,7 +2489,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2501,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2514,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -2467,7 +2566,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2578,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2591,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2558,7 +2657,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2669,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2682,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -2637,7 +2736,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2649,7 +2748,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2662,7 +2761,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -2690,7 +2789,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2801,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2814,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -2782,7 +2881,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2893,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2906,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -2864,7 +2963,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2975,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2988,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -2917,7 +3016,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3028,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3041,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -2984,7 +3083,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3095,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3108,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -3082,7 +3181,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3193,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3206,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3153,7 +3252,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3264,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3277,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 type ListNodesResponse struct {
@@ -3193,7 +3292,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3304,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3317,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3290,7 +3389,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3401,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3414,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Node) GetId() string {
@@ -3536,7 +3635,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3647,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3660,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3611,7 +3710,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3722,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3735,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3691,7 +3790,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3802,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3815,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -3736,7 +3835,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3847,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3860,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -3798,7 +3897,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +3909,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +3922,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -3967,7 +4066,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3979,7 +4078,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3992,7 +4091,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4085,7 +4184,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4196,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4209,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4138,7 +4237,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4249,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4262,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4215,7 +4314,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4326,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4339,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4370,7 +4469,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4481,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4494,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4462,7 +4561,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4474,7 +4573,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4487,7 +4586,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4603,7 +4702,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4714,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4727,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 type GetServerInfoResponse struct {
@@ -4664,7 +4763,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4775,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4788,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4802,7 +4901,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4814,7 +4913,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4827,7 +4926,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -4890,7 +4989,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5001,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5014,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -4963,7 +5062,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5074,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5087,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5007,7 +5106,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5118,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5131,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5053,7 +5152,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +5164,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +5177,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5103,7 +5202,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5214,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5227,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 type GetBlobRequest struct {
@@ -5140,7 +5239,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5152,7 +5251,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5165,7 +5264,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5184,7 +5283,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5295,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5308,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5235,7 +5334,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"U\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
-	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\x80\x03\n" +
+	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\x92\x04\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -5252,7 +5351,16 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"inProgress\x12/\n" +
 	"\arecords\x18\v \x01(\v2\x15.volley.v1.RecordPlanR\arecords\x12\x1d\n" +
 	"\n" +
-	"new_inputs\x18\f \x03(\tR\tnewInputs\"\xae\x01\n" +
+	"new_inputs\x18\f \x03(\tR\tnewInputs\x125\n" +
+	"\vrun_reasons\x18\r \x03(\v2\x14.volley.v1.RunReasonR\n" +
+	"runReasons\x12\x14\n" +
+	"\x05hints\x18\x0e \x03(\tR\x05hints\x12\x18\n" +
+	"\aoutputs\x18\x0f \x03(\tR\aoutputs\x12)\n" +
+	"\x10knows_provenance\x18\x10 \x01(\bR\x0fknowsProvenance\"O\n" +
+	"\tRunReason\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xae\x01\n" +
 	"\n" +
 	"RecordPlan\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
@@ -5727,7 +5835,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5740,188 +5848,190 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 8: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 9: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 10: volley.v1.PlanJobResponse
-	(*RecordPlan)(nil),               // 11: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 12: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 13: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 14: volley.v1.JobDetail
-	(*SpotAdvice)(nil),               // 15: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 16: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 17: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 18: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 19: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 20: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 21: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 22: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 23: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 24: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 25: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 26: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 27: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 28: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 29: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 30: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 31: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 32: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 33: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 34: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 35: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 36: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 37: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 38: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 39: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 40: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 41: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 42: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 43: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 44: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 45: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 46: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 47: volley.v1.Node
-	(*DiskShortage)(nil),             // 48: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 49: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 50: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 51: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 52: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 53: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 54: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 55: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 56: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 57: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 58: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 59: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 60: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 61: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 62: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 63: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 64: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 65: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 66: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 67: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 68: volley.v1.GetBlobResponse
-	nil,                              // 69: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 70: volley.v1.JobSpec
-	(*Job)(nil),                      // 71: volley.v1.Job
-	(*Child)(nil),                    // 72: volley.v1.Child
-	(*Dependency)(nil),               // 73: volley.v1.Dependency
-	(JobState)(0),                    // 74: volley.v1.JobState
-	(*Label)(nil),                    // 75: volley.v1.Label
-	(*Turn)(nil),                     // 76: volley.v1.Turn
-	(BlockCause)(0),                  // 77: volley.v1.BlockCause
-	(*Resources)(nil),                // 78: volley.v1.Resources
-	(*ImageSupport)(nil),             // 79: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 80: volley.v1.Saving
+	(*RunReason)(nil),                // 11: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 12: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 13: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 14: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 15: volley.v1.JobDetail
+	(*SpotAdvice)(nil),               // 16: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 17: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 18: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 19: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 20: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 21: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 22: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 23: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 24: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 25: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 26: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 27: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 28: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 29: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 30: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 31: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 32: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 33: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 34: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 35: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 36: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 37: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 38: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 39: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 40: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 41: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 42: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 43: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 44: volley.v1.ExplainJobResponse
+	(*FailureGroup)(nil),             // 45: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 46: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 47: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 48: volley.v1.Node
+	(*DiskShortage)(nil),             // 49: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 50: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 51: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 52: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 53: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 54: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 55: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 56: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 57: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 58: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 59: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 60: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 61: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 62: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 63: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 64: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 65: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 66: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 67: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 68: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 69: volley.v1.GetBlobResponse
+	nil,                              // 70: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 71: volley.v1.JobSpec
+	(*Job)(nil),                      // 72: volley.v1.Job
+	(*Child)(nil),                    // 73: volley.v1.Child
+	(*Dependency)(nil),               // 74: volley.v1.Dependency
+	(JobState)(0),                    // 75: volley.v1.JobState
+	(*Label)(nil),                    // 76: volley.v1.Label
+	(*Turn)(nil),                     // 77: volley.v1.Turn
+	(BlockCause)(0),                  // 78: volley.v1.BlockCause
+	(*Resources)(nil),                // 79: volley.v1.Resources
+	(*ImageSupport)(nil),             // 80: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 81: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	70, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	71, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	70, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	11, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	14, // 4: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	69, // 5: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	71, // 6: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	72, // 7: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	70, // 8: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	73, // 9: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	15, // 10: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	74, // 11: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	75, // 12: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 13: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	71, // 14: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	74, // 15: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	72, // 16: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	71, // 17: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 18: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	35, // 19: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	31, // 20: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	1,  // 21: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	33, // 22: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	34, // 23: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	34, // 24: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	34, // 25: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,  // 26: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 27: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	32, // 28: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	74, // 29: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 30: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	39, // 31: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 32: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	74, // 33: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 34: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	72, // 35: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	74, // 36: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 37: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	44, // 38: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	44, // 39: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	76, // 40: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	77, // 41: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	47, // 42: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	47, // 43: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 44: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	78, // 45: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	78, // 46: volley.v1.Node.used:type_name -> volley.v1.Resources
-	75, // 47: volley.v1.Node.labels:type_name -> volley.v1.Label
-	58, // 48: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	49, // 49: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	48, // 50: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	79, // 51: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	52, // 52: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 53: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	53, // 54: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	57, // 55: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	56, // 56: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	78, // 57: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	80, // 58: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 59: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	61, // 60: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	62, // 61: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	43, // 62: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 63: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	12, // 64: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	16, // 65: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	18, // 66: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	20, // 67: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	22, // 68: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	24, // 69: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	26, // 70: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	28, // 71: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	30, // 72: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	37, // 73: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	40, // 74: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	42, // 75: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 76: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	45, // 77: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	50, // 78: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	54, // 79: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	59, // 80: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	63, // 81: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	65, // 82: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	67, // 83: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 84: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	13, // 85: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	17, // 86: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	19, // 87: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	21, // 88: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	23, // 89: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	25, // 90: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	27, // 91: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	29, // 92: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	36, // 93: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	38, // 94: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	41, // 95: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	43, // 96: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 97: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	46, // 98: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	51, // 99: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	55, // 100: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	60, // 101: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	64, // 102: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	66, // 103: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	68, // 104: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	84, // [84:105] is the sub-list for method output_type
-	63, // [63:84] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	71, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	72, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	71, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	12, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	11, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	15, // 5: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	70, // 6: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	72, // 7: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	73, // 8: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	71, // 9: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	74, // 10: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	16, // 11: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	75, // 12: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	76, // 13: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,  // 14: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	72, // 15: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	75, // 16: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	73, // 17: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	72, // 18: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,  // 19: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	36, // 20: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	32, // 21: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	1,  // 22: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	34, // 23: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	35, // 24: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	35, // 25: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	35, // 26: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,  // 27: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 28: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	33, // 29: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	75, // 30: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 31: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	40, // 32: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 33: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	75, // 34: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 35: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	73, // 36: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	75, // 37: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 38: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	45, // 39: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	45, // 40: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	77, // 41: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	78, // 42: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	48, // 43: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	48, // 44: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 45: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	79, // 46: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	79, // 47: volley.v1.Node.used:type_name -> volley.v1.Resources
+	76, // 48: volley.v1.Node.labels:type_name -> volley.v1.Label
+	59, // 49: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	50, // 50: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	49, // 51: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	80, // 52: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	53, // 53: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 54: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	54, // 55: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	58, // 56: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	57, // 57: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	79, // 58: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	81, // 59: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 60: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	62, // 61: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	63, // 62: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	44, // 63: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 64: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	13, // 65: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	17, // 66: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	19, // 67: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	21, // 68: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	23, // 69: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	25, // 70: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	27, // 71: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	29, // 72: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	31, // 73: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	38, // 74: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	41, // 75: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	43, // 76: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 77: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	46, // 78: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	51, // 79: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	55, // 80: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	60, // 81: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	64, // 82: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	66, // 83: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	68, // 84: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 85: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	14, // 86: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	18, // 87: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	20, // 88: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	22, // 89: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	24, // 90: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	26, // 91: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	28, // 92: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	30, // 93: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	37, // 94: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	39, // 95: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	42, // 96: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	44, // 97: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 98: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	47, // 99: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	52, // 100: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	56, // 101: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	61, // 102: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	65, // 103: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	67, // 104: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	69, // 105: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	85, // [85:106] is the sub-list for method output_type
+	64, // [64:85] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5933,17 +6043,17 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
-	file_volley_v1_api_proto_msgTypes[37].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[46].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[43].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

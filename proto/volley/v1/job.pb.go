@@ -672,8 +672,8 @@ func (StoreTrouble) EnumDescriptor() ([]byte, []int) {
 // changes after submission. A million points are one JobSpec: the worker
 // computes the point of an index by itself.
 //
-// Small fields stand together: in Go it has 512 bytes, and the next size of
-// allocation costs every waiting job 64 more.
+// Small fields stand together: in Go each size of allocation costs every
+// waiting job 64 bytes more than the one below.
 type JobSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 128 characters, the first a letter or digit, then letters, digits,
@@ -779,7 +779,10 @@ type JobSpec struct {
 	// identity of a point.
 	Tags []*Tag `protobuf:"bytes,39,rep,name=tags,proto3" json:"tags,omitempty"`
 	// Set if it was submitted through the AWS Batch endpoint.
-	Aws           *AwsJob `protobuf:"bytes,40,opt,name=aws,proto3" json:"aws,omitempty"`
+	Aws *AwsJob `protobuf:"bytes,40,opt,name=aws,proto3" json:"aws,omitempty"`
+	// Unset: results depend on `inputs` and dependencies alone, and the project is
+	// known by `submit_dir`.
+	Provenance    *Provenance `protobuf:"bytes,60,opt,name=provenance,proto3" json:"provenance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1069,6 +1072,13 @@ func (x *JobSpec) GetTags() []*Tag {
 func (x *JobSpec) GetAws() *AwsJob {
 	if x != nil {
 		return x.Aws
+	}
+	return nil
+}
+
+func (x *JobSpec) GetProvenance() *Provenance {
+	if x != nil {
+		return x.Provenance
 	}
 	return nil
 }
@@ -5209,7 +5219,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x13volley/v1/tag.proto\"\x91\v\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xce\v\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5256,7 +5266,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12/\n" +
 	"\x06origin\x18% \x01(\v2\x11.volley.v1.OriginB\x04\x80\xd3\x18\aR\x06origin\x12(\n" +
 	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
-	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\"f\n" +
+	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\x12;\n" +
+	"\n" +
+	"provenance\x18< \x01(\v2\x15.volley.v1.ProvenanceB\x04\x80\xd3\x18\bR\n" +
+	"provenance\"f\n" +
 	"\x06Origin\x12$\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\n" +
@@ -5766,7 +5779,8 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*LimitUse)(nil),         // 55: volley.v1.LimitUse
 	(*Container)(nil),        // 56: volley.v1.Container
 	(*Tag)(nil),              // 57: volley.v1.Tag
-	(*ImageWait)(nil),        // 58: volley.v1.ImageWait
+	(*Provenance)(nil),       // 58: volley.v1.Provenance
+	(*ImageWait)(nil),        // 59: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -5787,61 +5801,62 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	12, // 15: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
 	57, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	13, // 17: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	23, // 18: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	23, // 19: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 20: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 21: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	23, // 22: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 23: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 24: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	21, // 25: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	22, // 26: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	37, // 27: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	25, // 28: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	32, // 29: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 30: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	28, // 31: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	26, // 32: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	27, // 33: volley.v1.Table.cells:type_name -> volley.v1.Value
-	29, // 34: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	30, // 35: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	31, // 36: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	27, // 37: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 38: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 39: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 40: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	36, // 41: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	33, // 42: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 43: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	34, // 44: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	34, // 45: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	35, // 46: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	38, // 47: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	40, // 48: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 49: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 50: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 51: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 52: volley.v1.Job.state:type_name -> volley.v1.JobState
-	44, // 53: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	23, // 54: volley.v1.Job.labels:type_name -> volley.v1.Label
-	49, // 55: volley.v1.Job.best:type_name -> volley.v1.Best
-	42, // 56: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	48, // 57: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	47, // 58: volley.v1.Job.cost:type_name -> volley.v1.Money
-	46, // 59: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	58, // 60: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	57, // 61: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	51, // 62: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 63: volley.v1.Child.state:type_name -> volley.v1.JobState
-	50, // 64: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	54, // 65: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	53, // 66: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 67: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	58, // 18: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	23, // 19: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	23, // 20: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 21: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 22: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	23, // 23: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 24: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 25: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	21, // 26: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	22, // 27: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	37, // 28: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	25, // 29: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	32, // 30: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 31: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	28, // 32: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	26, // 33: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	27, // 34: volley.v1.Table.cells:type_name -> volley.v1.Value
+	29, // 35: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	30, // 36: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	31, // 37: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	27, // 38: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 39: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 40: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 41: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	36, // 42: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	33, // 43: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 44: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	34, // 45: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	34, // 46: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	35, // 47: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	38, // 48: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	40, // 49: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 50: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 51: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 52: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 53: volley.v1.Job.state:type_name -> volley.v1.JobState
+	44, // 54: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	23, // 55: volley.v1.Job.labels:type_name -> volley.v1.Label
+	49, // 56: volley.v1.Job.best:type_name -> volley.v1.Best
+	42, // 57: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	48, // 58: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	47, // 59: volley.v1.Job.cost:type_name -> volley.v1.Money
+	46, // 60: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	59, // 61: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	57, // 62: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	51, // 63: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 64: volley.v1.Child.state:type_name -> volley.v1.JobState
+	50, // 65: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	54, // 66: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	53, // 67: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 68: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5852,6 +5867,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_format_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_provenance_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_job_proto_msgTypes[13].OneofWrappers = []any{
 		(*Space_Array)(nil),
