@@ -729,6 +729,8 @@ type JobSpec struct {
 	Workdir string `protobuf:"bytes,15,opt,name=workdir,proto3" json:"workdir,omitempty"`
 	// Absolute directory of the job file (VOLLEY_SUBMIT_DIR).
 	SubmitDir string `protobuf:"bytes,16,opt,name=submit_dir,json=submitDir,proto3" json:"submit_dir,omitempty"`
+	// Unset: tasks start in a copy of `submit_dir`, which has all `inputs`.
+	Layout *ProjectLayout `protobuf:"bytes,70,opt,name=layout,proto3" json:"layout,omitempty"`
 	// Files that the job names: snapshotted at submit, visible in the task's
 	// own working directory under the same relative path, part of the
 	// identity of every point.
@@ -955,6 +957,13 @@ func (x *JobSpec) GetSubmitDir() string {
 		return x.SubmitDir
 	}
 	return ""
+}
+
+func (x *JobSpec) GetLayout() *ProjectLayout {
+	if x != nil {
+		return x.Layout
+	}
+	return nil
 }
 
 func (x *JobSpec) GetInputs() []*Input {
@@ -3739,8 +3748,8 @@ func (x *Metric) GetGoal() Goal {
 // Input is a file that the job names.
 type Input struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Relative to the job file, with forward slashes, and never outside its
-	// directory.
+	// Relative to the directory in which tasks start, with forward slashes. It
+	// may begin with "../" only if ProjectLayout.start_dir is set.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// SHA-256 of the content, raw 32 bytes. For a file above the snapshot
 	// limit: of path, size and modification time, and `external` is set.
@@ -3767,7 +3776,10 @@ type Input struct {
 	// The file's modification time, in Unix milliseconds; 0: not known. Copies
 	// get this time, so that tools like make see which file is newer. Not part of
 	// the identity of points.
-	ModifiedMs    int64 `protobuf:"varint,10,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
+	ModifiedMs int64 `protobuf:"varint,10,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
+	// A name is not UTF-8. In `path`, `external` and `link`, each such byte and
+	// each backslash is written as a backslash, "x" and two hexadecimal digits.
+	Escaped       bool `protobuf:"varint,20,opt,name=escaped,proto3" json:"escaped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3872,6 +3884,82 @@ func (x *Input) GetModifiedMs() int64 {
 	return 0
 }
 
+func (x *Input) GetEscaped() bool {
+	if x != nil {
+		return x.Escaped
+	}
+	return false
+}
+
+// ProjectLayout says how the inputs of a job without `workdir` form a project.
+// Not part of the identity of a point.
+type ProjectLayout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The submitter's absolute directory that the paths of inputs are relative
+	// to. Tasks start in its copy, below copies of as many of its parents as the
+	// inputs need. Empty: `submit_dir`.
+	StartDir string `protobuf:"bytes,1,opt,name=start_dir,json=startDir,proto3" json:"start_dir,omitempty"`
+	// The directory of the project for which `uv run` makes an environment,
+	// written like Input.path. Tasks on a node share that environment. Empty: none.
+	UvProject string `protobuf:"bytes,2,opt,name=uv_project,json=uvProject,proto3" json:"uv_project,omitempty"`
+	// The directories from which that environment imports in place, written like
+	// Input.path. Each task imports from its own copies.
+	EditableDirs  []string `protobuf:"bytes,3,rep,name=editable_dirs,json=editableDirs,proto3" json:"editable_dirs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectLayout) Reset() {
+	*x = ProjectLayout{}
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectLayout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectLayout) ProtoMessage() {}
+
+func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
+func (*ProjectLayout) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ProjectLayout) GetStartDir() string {
+	if x != nil {
+		return x.StartDir
+	}
+	return ""
+}
+
+func (x *ProjectLayout) GetUvProject() string {
+	if x != nil {
+		return x.UvProject
+	}
+	return ""
+}
+
+func (x *ProjectLayout) GetEditableDirs() []string {
+	if x != nil {
+		return x.EditableDirs
+	}
+	return nil
+}
+
 // Counts says how many tasks are in which state.
 type Counts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3891,7 +3979,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +3991,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4004,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -4052,7 +4140,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4152,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4165,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Job) GetId() string {
@@ -4364,7 +4452,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4464,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4477,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -4444,7 +4532,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4544,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4557,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -4514,7 +4602,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4614,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4627,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -4580,7 +4668,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4680,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4693,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -4652,7 +4740,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4664,7 +4752,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4677,7 +4765,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -4800,7 +4888,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4900,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +4913,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -4945,7 +5033,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4957,7 +5045,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4970,7 +5058,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -5092,7 +5180,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5104,7 +5192,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5117,7 +5205,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -5159,7 +5247,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5259,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5272,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5219,7 +5307,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xce\v\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\x86\f\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5245,7 +5333,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x12\x18\n" +
 	"\aworkdir\x18\x0f \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
-	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x12(\n" +
+	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x126\n" +
+	"\x06layout\x18F \x01(\v2\x18.volley.v1.ProjectLayoutB\x04\x80\xd3\x18\bR\x06layout\x12(\n" +
 	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12(\n" +
 	"\x06labels\x18\x12 \x03(\v2\x10.volley.v1.LabelR\x06labels\x122\n" +
 	"\tplacement\x18\x13 \x01(\v2\x14.volley.v1.PlacementR\tplacement\x123\n" +
@@ -5476,7 +5565,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\"A\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\"\x9e\x02\n" +
+	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\"\xbe\x02\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -5489,7 +5578,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bidentity\x18\t \x01(\fB\x04\x80\xd3\x18\aR\bidentity\x12%\n" +
 	"\vmodified_ms\x18\n" +
 	" \x01(\x03B\x04\x80\xd3\x18\aR\n" +
-	"modifiedMs\"\xe2\x01\n" +
+	"modifiedMs\x12\x1e\n" +
+	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\"\x82\x01\n" +
+	"\rProjectLayout\x12!\n" +
+	"\tstart_dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bstartDir\x12#\n" +
+	"\n" +
+	"uv_project\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\tuvProject\x12)\n" +
+	"\reditable_dirs\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\feditableDirs\"\xe2\x01\n" +
 	"\x06Counts\x12\x1c\n" +
 	"\tsubmitted\x18\x01 \x01(\x04R\tsubmitted\x12\x18\n" +
 	"\apending\x18\x02 \x01(\x04R\apending\x12\x1a\n" +
@@ -5719,7 +5814,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -5765,22 +5860,23 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Dependency)(nil),       // 41: volley.v1.Dependency
 	(*Metric)(nil),           // 42: volley.v1.Metric
 	(*Input)(nil),            // 43: volley.v1.Input
-	(*Counts)(nil),           // 44: volley.v1.Counts
-	(*Job)(nil),              // 45: volley.v1.Job
-	(*RecordCounts)(nil),     // 46: volley.v1.RecordCounts
-	(*Money)(nil),            // 47: volley.v1.Money
-	(*Interruptions)(nil),    // 48: volley.v1.Interruptions
-	(*Best)(nil),             // 49: volley.v1.Best
-	(*Attempt)(nil),          // 50: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 51: volley.v1.GpuUsage
-	(*Child)(nil),            // 52: volley.v1.Child
-	(*Saved)(nil),            // 53: volley.v1.Saved
-	(*Saving)(nil),           // 54: volley.v1.Saving
-	(*LimitUse)(nil),         // 55: volley.v1.LimitUse
-	(*Container)(nil),        // 56: volley.v1.Container
-	(*Tag)(nil),              // 57: volley.v1.Tag
-	(*Provenance)(nil),       // 58: volley.v1.Provenance
-	(*ImageWait)(nil),        // 59: volley.v1.ImageWait
+	(*ProjectLayout)(nil),    // 44: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 45: volley.v1.Counts
+	(*Job)(nil),              // 46: volley.v1.Job
+	(*RecordCounts)(nil),     // 47: volley.v1.RecordCounts
+	(*Money)(nil),            // 48: volley.v1.Money
+	(*Interruptions)(nil),    // 49: volley.v1.Interruptions
+	(*Best)(nil),             // 50: volley.v1.Best
+	(*Attempt)(nil),          // 51: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 52: volley.v1.GpuUsage
+	(*Child)(nil),            // 53: volley.v1.Child
+	(*Saved)(nil),            // 54: volley.v1.Saved
+	(*Saving)(nil),           // 55: volley.v1.Saving
+	(*LimitUse)(nil),         // 56: volley.v1.LimitUse
+	(*Container)(nil),        // 57: volley.v1.Container
+	(*Tag)(nil),              // 58: volley.v1.Tag
+	(*Provenance)(nil),       // 59: volley.v1.Provenance
+	(*ImageWait)(nil),        // 60: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -5789,74 +5885,75 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	39, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
 	41, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	42, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	43, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	23, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	55, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	56, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 15: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	57, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 17: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	58, // 18: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	23, // 19: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	23, // 20: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 21: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 22: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	23, // 23: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 24: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 25: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	21, // 26: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	22, // 27: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	37, // 28: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	25, // 29: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	32, // 30: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 31: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	28, // 32: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	26, // 33: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	27, // 34: volley.v1.Table.cells:type_name -> volley.v1.Value
-	29, // 35: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	30, // 36: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	31, // 37: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	27, // 38: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 39: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 40: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 41: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	36, // 42: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	33, // 43: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 44: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	34, // 45: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	34, // 46: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	35, // 47: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	38, // 48: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	40, // 49: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 50: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 51: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 52: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 53: volley.v1.Job.state:type_name -> volley.v1.JobState
-	44, // 54: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	23, // 55: volley.v1.Job.labels:type_name -> volley.v1.Label
-	49, // 56: volley.v1.Job.best:type_name -> volley.v1.Best
-	42, // 57: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	48, // 58: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	47, // 59: volley.v1.Job.cost:type_name -> volley.v1.Money
-	46, // 60: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	59, // 61: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	57, // 62: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	51, // 63: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 64: volley.v1.Child.state:type_name -> volley.v1.JobState
-	50, // 65: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	54, // 66: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	53, // 67: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 68: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	44, // 6: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	43, // 7: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	23, // 8: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 9: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 10: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	56, // 11: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 12: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 13: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 14: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	57, // 15: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 16: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	58, // 17: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 18: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	59, // 19: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	23, // 20: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	23, // 21: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 22: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 23: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	23, // 24: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 25: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 26: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	21, // 27: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	22, // 28: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	37, // 29: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	25, // 30: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	32, // 31: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 32: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	28, // 33: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	26, // 34: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	27, // 35: volley.v1.Table.cells:type_name -> volley.v1.Value
+	29, // 36: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	30, // 37: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	31, // 38: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	27, // 39: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 40: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 41: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 42: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	36, // 43: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	33, // 44: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 45: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	34, // 46: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	34, // 47: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	35, // 48: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	38, // 49: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	40, // 50: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 51: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 52: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 53: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 54: volley.v1.Job.state:type_name -> volley.v1.JobState
+	45, // 55: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	23, // 56: volley.v1.Job.labels:type_name -> volley.v1.Label
+	50, // 57: volley.v1.Job.best:type_name -> volley.v1.Best
+	42, // 58: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	49, // 59: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	48, // 60: volley.v1.Job.cost:type_name -> volley.v1.Money
+	47, // 61: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	60, // 62: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	58, // 63: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	52, // 64: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 65: volley.v1.Child.state:type_name -> volley.v1.JobState
+	51, // 66: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	55, // 67: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	54, // 68: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 69: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5891,17 +5988,17 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
