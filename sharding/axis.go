@@ -96,7 +96,7 @@ func (a *axis) at(t float64) float64 {
 }
 
 func newAxis(p *volleyv1.Param, rules axisRules) (axis, error) {
-	path := "sweep.params." + p.GetName()
+	path := "sweep.params." + WrittenName(p)
 	switch x := p.GetAxis().(type) {
 	case *volleyv1.Param_Choices:
 		return choicesAxis(path, x.Choices.GetValues(), rules)

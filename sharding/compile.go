@@ -14,6 +14,7 @@ type compiler struct {
 	scope     scope
 	vars      []int
 	nodes     int
+	tests     []equalityTest
 }
 
 func (c *compiler) fail(n ast.Node, format string, args ...any) error {
@@ -24,9 +25,10 @@ func (c *compiler) fail(n ast.Node, format string, args ...any) error {
 
 func (c *compiler) compile(n ast.Node) (evalFunc, kindSet, error) {
 	c.nodes++
+	if name := dottedName(n); name != "" {
+		return c.compileName(n, name)
+	}
 	switch n := n.(type) {
-	case *ast.IdentifierNode:
-		return c.compileIdentifier(n)
 	case *ast.IntegerNode:
 		return constant(IntValue(int64(n.Value)))
 	case *ast.FloatNode:
@@ -56,11 +58,26 @@ func constant(v Value) (evalFunc, kindSet, error) {
 	return func([]Value) Value { return v }, kindSetOf(v), nil
 }
 
-func (c *compiler) compileIdentifier(n *ast.IdentifierNode) (evalFunc, kindSet, error) {
-	i, ok := c.scope.index[n.Value]
+// dottedName returns the name that n is, such as lr or model.depth, or "".
+func dottedName(n ast.Node) string {
+	switch n := n.(type) {
+	case *ast.IdentifierNode:
+		return n.Value
+	case *ast.MemberNode:
+		if member, ok := n.Property.(*ast.StringNode); ok {
+			if owner := dottedName(n.Node); owner != "" {
+				return owner + "." + member.Value
+			}
+		}
+	}
+	return ""
+}
+
+func (c *compiler) compileName(n ast.Node, name string) (evalFunc, kindSet, error) {
+	i, ok := c.scope.index[name]
 	if !ok {
 		return nil, 0, c.fail(n, "%s is not a parameter of the sweep (%s); strings are written in quotes",
-			clipText(n.Value), clipText(strings.Join(c.scope.names, ", ")))
+			clipText(name), clipText(strings.Join(c.scope.names, ", ")))
 	}
 	c.vars = append(c.vars, i)
 	kinds := c.scope.kinds[i]
@@ -146,6 +163,8 @@ func (c *compiler) compileBinary(n *ast.BinaryNode) (evalFunc, kindSet, error) {
 		if !lk.comparable(rk) {
 			return nil, 0, c.fail(n, "%s is never equal to %s", lk, rk)
 		}
+		c.noteEquality(n.Left, n.Right)
+		c.noteEquality(n.Right, n.Left)
 		negate := n.Operator == "!="
 		return func(env []Value) Value { return equal(l(env), r(env), negate) }, kindBool, nil
 	case "<", "<=", ">", ">=":
@@ -172,6 +191,14 @@ func (c *compiler) compileBinary(n *ast.BinaryNode) (evalFunc, kindSet, error) {
 		}, lk | rk, nil
 	}
 	return nil, 0, c.fail(n, "operator %s is not available in the expressions of a sweep", n.Operator)
+}
+
+// noteEquality records a comparison if it is one of a parameter with a string.
+func (c *compiler) noteEquality(name, literal ast.Node) {
+	param, isParam := c.scope.index[dottedName(name)]
+	if text, isText := literal.(*ast.StringNode); isParam && isText {
+		c.tests = append(c.tests, equalityTest{param: param, text: text.Value, path: c.path, src: c.src, offset: byteOffset(c.src, text.Location().From)})
+	}
 }
 
 // compileNilCheck compiles `x == nil` and `x != nil`.
@@ -213,6 +240,7 @@ func (c *compiler) compileIn(n *ast.BinaryNode) (evalFunc, error) {
 		if !xk.comparable(k) {
 			return nil, c.fail(node, "%s is never equal to %s", xk, k)
 		}
+		c.noteEquality(n.Left, node)
 		elements[i] = f
 	}
 	return func(env []Value) Value {

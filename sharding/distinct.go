@@ -27,6 +27,9 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 		}
 	}
 	d := distinctPoints{seen: make(map[ID]bool, want), rows: &volleyv1.Table{Columns: s.Names()}}
+	for _, h := range s.names.headers {
+		d.rows.Headers = append(d.rows.Headers, h.name)
+	}
 	if d.add(s, want); d.count() == want {
 		return nil, false
 	}

@@ -49,19 +49,21 @@
 //
 // In a command word, an environment value and a shell line `{name}` is the
 // value of a parameter, `{{name}}` the text {name}, and `${name}` is left to
-// the program; braces around anything but a name are text (Placeholders). A
+// the program; braces around anything but a name are text (Placeholders).
+// `{name!:03d}` is the value in a Format, and `{name:03d}` in a job file. A
 // shell line puts each value where it stands as data, in any of the shells that
 // /bin/sh may be: no value runs anything, ends a quote or a here-document, or
 // arrives changed. Where that cannot be had, ParseShellTemplate refuses the
 // place, or Append the value.
 //
-// The columns of a table may have any names. Templates and variables know them
-// by their aliases (ColumnAliases), which package jobfile puts into the braces;
+// Parameters and the columns of a table may have any names. Templates and
+// variables know them by their aliases (ColumnAliases), which package jobfile puts into the braces;
 // a Point has both.
 //
 // # Expressions
 //
-// `exclude` and `when` compare parameters: == != < <= > >=, in and not in
+// `exclude` and `when` compare parameters, whose names may have dots:
+// == != < <= > >=, in and not in
 // with a list, contains, startsWith, endsWith, and or not (&& || !), + - * /
 // % ** and ?? (value or default), with number, string, boolean and list
 // literals. The types are checked before anything runs. A comparison that

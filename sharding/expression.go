@@ -19,13 +19,14 @@ import (
 // The syntax and its parser are expr-lang's. Its checker and its machine are
 // not used: they know an absent parameter only as nil, on which `<` is an
 // error at run time, and they would bring functions, reflection and a memory
-// budget. What remains here is closed: no calls, no member access, no loops,
+// budget. What remains here is closed: no calls, no members of values, no loops,
 // so the cost of one evaluation is the number of nodes.
 type expression struct {
 	eval evalFunc
 	// vars are the positions of the parameters mentioned, ascending.
 	vars  []int
 	nodes int
+	tests []equalityTest
 }
 
 // evalFunc computes a node; env is indexed by parameter. The absent Value is
@@ -76,7 +77,7 @@ func compileExpression(path, src string, sc scope, split bool) ([]*expression, e
 			return nil, c.fail(n, "must be true or false, but this is %s", kinds)
 		}
 		slices.Sort(c.vars)
-		list = append(list, &expression{eval: fn, vars: slices.Compact(c.vars), nodes: c.nodes})
+		list = append(list, &expression{eval: fn, vars: slices.Compact(c.vars), nodes: c.nodes, tests: c.tests})
 	}
 	return list, nil
 }

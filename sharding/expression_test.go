@@ -129,7 +129,7 @@ func TestExpressionErrors(t *testing.T) {
 		{`n contains "x"`, 0, "needs a string"},
 		{`len(s) == 3`, 0, "functions"},
 		{`env("HOME") == "x"`, 0, "functions"},
-		{`s.x == 1`, -2, "only parameters"},
+		{`s.x == 1`, -2, "s.x is not a parameter"},
 		{`[n][0] == 8`, -2, "only parameters"},
 		{`n in 1..9`, -2, "needs a list"},
 		{`s matches "a+"`, 2, "operator matches is not available"},

@@ -42,15 +42,31 @@ func (f FoundFile) Name(dir string) string {
 //
 // Patterns are the shell's: `*`, `?`, `[a-z]` and `[!a]` within a path element, `**`
 // for any number of directories, `{jpg,png}` for alternatives. Wildcards match
-// no leading dot; `**` follows no symbolic link to a directory, since that may
-// be a cycle. Braces are text if files match that way.
+// no leading dot. `**` follows a symbolic link to a directory, unless it reaches
+// that directory anyway or has started below it. Braces are text if files match
+// that way.
 func FindFiles(ctx context.Context, dir, over string) (files []FoundFile, pattern bool, err error) {
-	bad := func(format string, args ...any) ([]FoundFile, bool, error) {
-		return nil, false, errAt("map.over", over, format, args...)
+	found, err := SearchFiles(ctx, dir, over)
+	return found.Files, found.IsPattern, err
+}
+
+// Found is the result of SearchFiles.
+type Found struct {
+	Files     []FoundFile
+	IsPattern bool
+	// DeadLinks are the absolute paths of links that `**` could not follow. They may have led to
+	// a part of the data, such as on a disk that is not mounted.
+	DeadLinks []string
+}
+
+// SearchFiles is FindFiles, and also says what it has left out.
+func SearchFiles(ctx context.Context, dir, over string) (Found, error) {
+	bad := func(format string, args ...any) (Found, error) {
+		return Found{}, errAt("map.over", over, format, args...)
 	}
 	switch {
 	case over == "":
-		return nil, false, errAt("map.over", "", "no data set: name a file or a pattern such as data/*.jpg")
+		return Found{}, errAt("map.over", "", "no data set: name a file or a pattern such as data/*.jpg")
 	case strings.Contains(over, "://"):
 		return bad("object stores cannot be mapped over; name a file or a pattern below a mounted directory")
 	case strings.IndexByte(over, 0) >= 0 || len(over) > maxPath:
@@ -68,7 +84,7 @@ func FindFiles(ctx context.Context, dir, over string) (files []FoundFile, patter
 	case err == nil && !info.Mode().IsRegular():
 		return bad("not a regular file (%s)", info.Mode().Type())
 	case err == nil:
-		return []FoundFile{{name, info.Size(), info.ModTime().UnixNano()}}, false, nil
+		return Found{Files: []FoundFile{{name, info.Size(), info.ModTime().UnixNano()}}}, nil
 	}
 	patterns, braceErr := ExpandBraces(over)
 	switch {
@@ -78,22 +94,25 @@ func FindFiles(ctx context.Context, dir, over string) (files []FoundFile, patter
 	case errors.Is(err, fs.ErrNotExist):
 		return bad("no such file in %s%s", dir, missingHint(name))
 	default:
-		return nil, false, &Error{Path: "map.over", Value: over, Msg: "cannot be read", Err: err, Offset: -1}
+		return Found{}, &Error{Path: "map.over", Value: over, Msg: "cannot be read", Err: err, Offset: -1}
 	}
 	if len(patterns) > 1 {
 		w := globWalk{ctx: ctx}
 		if err := w.find(dir, over, []string{over}); err == nil && len(w.files) > 0 {
-			return w.files, true, nil
+			return Found{w.files, true, w.deadLinks}, nil
 		}
 	}
 	w := globWalk{ctx: ctx}
 	if err := w.find(dir, over, patterns); err != nil {
-		return nil, true, err
+		return Found{IsPattern: true}, err
 	}
 	if len(w.files) == 0 {
+		if slashed := strings.ReplaceAll(over, `\`, "/"); slashed != over {
+			return bad("no file matches; a backslash does not separate directories: write %s", slashed)
+		}
 		return bad("no file matches this pattern in %s", dir)
 	}
-	return w.files, true, nil
+	return Found{w.files, true, w.deadLinks}, nil
 }
 
 func hasWildcard(s string) bool { return strings.ContainsAny(s, `*?[\`) }
@@ -125,6 +144,25 @@ type globWalk struct {
 	elements []string
 	files    []FoundFile
 	failed   string // the directory that could not be read
+	// searched has the directories that a `**` has entered. links are those that one is still to
+	// follow: they come last, so that a file with two paths gets the one without a link.
+	searched map[searchedDir]bool
+	links    []globDir
+	// behindLink is set while those are followed.
+	behindLink bool
+	deadLinks  []string // see Found
+}
+
+// globDir is a directory to visit, with the positions of the patterns that its entries are matched against.
+type globDir struct {
+	path, realPath string
+	at             []int
+}
+
+// searchedDir is a directory without links in its path, and the position of a `**`.
+type searchedDir struct {
+	realPath string
+	position int
 }
 
 // find sets files to those that match one of the patterns, in the order of their paths.
@@ -160,7 +198,7 @@ func (w *globWalk) find(dir, over string, patterns []string) error {
 				start = w.addPosition(start, p)
 			}
 		}
-		switch err := w.visitDir(root, start); {
+		switch err := w.visitRoot(root, start); {
 		case err == nil:
 		case w.ctx.Err() != nil:
 			return fmt.Errorf("list files: %w", context.Cause(w.ctx))
@@ -188,33 +226,68 @@ func (w *globWalk) addPosition(at []int, p int) []int {
 	return at
 }
 
-func (w *globWalk) visitDir(dir string, at []int) error {
-	if err := w.ctx.Err(); err != nil {
+func (w *globWalk) visitRoot(root string, at []int) error {
+	realRoot, err := filepath.EvalSymlinks(root)
+	if err != nil {
+		w.failed = root
 		return err
 	}
-	entries, err := os.ReadDir(dir)
+	w.searched, w.links, w.behindLink = map[searchedDir]bool{}, nil, false
+	err = w.visitDir(globDir{root, realRoot, at})
+	w.behindLink = true
+	for i := 0; err == nil && i < len(w.links); i++ {
+		link := w.links[i]
+		if up, relErr := filepath.Rel(link.realPath, realRoot); relErr != nil || !filepath.IsLocal(up) {
+			link.at = w.unsearched(link.realPath, link.at)
+			err = w.visitDir(link)
+		}
+	}
+	return err
+}
+
+// unsearched returns the positions for a directory that the `**` at the positions stars enter.
+// Behind a link they enter none for a second time.
+func (w *globWalk) unsearched(realPath string, stars []int) (at []int) {
+	for _, p := range stars {
+		if !w.behindLink || !w.searched[searchedDir{realPath, p}] {
+			at = w.addPosition(at, p)
+		}
+	}
+	return at
+}
+
+func (w *globWalk) visitDir(dir globDir) error {
+	if err := w.ctx.Err(); err != nil || len(dir.at) == 0 {
+		return err
+	}
+	for _, p := range dir.at {
+		if w.elements[p] == "**" {
+			w.searched[searchedDir{dir.realPath, p}] = true
+		}
+	}
+	entries, err := os.ReadDir(dir.path)
 	if err != nil {
-		w.failed = dir
+		w.failed = dir.path
 		return err
 	}
 	for _, e := range entries {
-		if err := w.visitEntry(filepath.Join(dir, e.Name()), e, at); err != nil {
+		if err := w.visitEntry(dir, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
+func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 	hidden := strings.HasPrefix(e.Name(), ".")
-	var below, belowReal []int // positions for a directory; belowReal not through a link
+	var below, stars []int // for a directory: the positions that its name leads to, and those of `**`
 	accept := false
-	for _, p := range at {
+	for _, p := range parent.at {
 		pattern := w.elements[p]
 		last := w.elements[p+1] == ""
 		if pattern == "**" {
 			if !hidden {
-				belowReal = w.addPosition(belowReal, p)
+				stars = append(stars, p)
 				accept = accept || last
 			}
 			continue
@@ -230,27 +303,26 @@ func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
 			}
 		}
 	}
-	if !accept && below == nil && belowReal == nil {
+	isLink := e.Type()&fs.ModeSymlink != 0
+	if !accept && (below == nil && stars == nil || !e.IsDir() && !isLink) {
 		return nil
 	}
+	full := filepath.Join(parent.path, e.Name())
 	if e.IsDir() {
-		for _, p := range belowReal {
-			if !slices.Contains(below, p) {
-				below = append(below, p)
-			}
+		realPath := filepath.Join(parent.realPath, e.Name())
+		for _, p := range w.unsearched(realPath, stars) {
+			below = w.addPosition(below, p)
 		}
-		if len(below) == 0 {
-			return nil
-		}
-		return w.visitDir(full, below)
+		return w.visitDir(globDir{full, realPath, below})
 	}
-	switch {
-	case e.Type()&fs.ModeSymlink != 0 && (accept || below != nil):
-	case e.Type().IsRegular() && accept:
-	default:
+	if !isLink && !e.Type().IsRegular() {
 		return nil
 	}
 	info, err := os.Stat(full)
+	if err != nil && !accept && below == nil {
+		w.deadLinks = append(w.deadLinks, full)
+		return nil
+	}
 	if err != nil {
 		// Leaving a dangling link out would lose data silently.
 		if text := describeDeadLink(full); text != "" {
@@ -260,10 +332,14 @@ func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
 	}
 	switch {
 	case info.IsDir():
-		if len(below) == 0 {
-			return nil
+		realPath, err := filepath.EvalSymlinks(full)
+		if err != nil {
+			return err
 		}
-		return w.visitDir(full, below)
+		if stars != nil {
+			w.links = append(w.links, globDir{full, realPath, stars})
+		}
+		return w.visitDir(globDir{full, realPath, below})
 	case !accept || !info.Mode().IsRegular():
 		return nil
 	case len(w.files) == maxFiles:

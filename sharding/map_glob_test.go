@@ -161,3 +161,31 @@ func TestParamName(t *testing.T) {
 		}
 	}
 }
+
+// TestFindFilesBehindLinks: ** finds each file once, by a path without a link if it has one.
+func TestFindFilesBehindLinks(t *testing.T) {
+	t.Parallel()
+	dir := tree(t, map[string]string{"data/v2/a.txt": "", "data/.store/b.txt": "", "disk/autumn/c.txt": "", "disk/d.txt": "", "other.txt": ""})
+	for link, target := range map[string]string{
+		"data/autumn": "../disk/autumn", "data/disk": "../disk", "data/latest": "v2", "data/kept": ".store",
+		"data/up": "..", "disk/back": "../data", "disk/autumn/loop": ".", "data/winter": "../unmounted",
+	} {
+		if err := os.Symlink(target, filepath.Join(dir, link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	found, err := SearchFiles(t.Context(), dir, "data/**/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range found.Files {
+		got = append(got, f.Name(dir))
+	}
+	if diff := cmp.Diff([]string{"data/autumn/c.txt", "data/disk/d.txt", "data/kept/b.txt", "data/v2/a.txt"}, got); diff != "" {
+		t.Errorf("files (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{filepath.Join(dir, "data/winter")}, found.DeadLinks); diff != "" {
+		t.Errorf("dead links (-want +got):\n%s", diff)
+	}
+}

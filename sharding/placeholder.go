@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -22,17 +23,25 @@ const (
 	PlaceholderVariable
 )
 
+// FormatMark stands between the name and the Format of a placeholder: {index!:03d}. A job file
+// has only the colon, and package jobfile adds the rest where the name is one of the job's. In a
+// template {a:1} has to stay text: stored jobs have it in programs for jq and Python.
+const FormatMark = "!:"
+
 // Placeholder is a name in braces inside a template.
 type Placeholder struct {
 	Kind PlaceholderKind
 	Name string
+	// Format is what follows FormatMark, valid for ParseFormat; empty: there is none.
+	Format string
 	// From and To are the byte range of the placeholder, with its paired
 	// braces.
 	From, To int
 }
 
 // Placeholders finds every name in braces, in order. A name is a letter or '_',
-// then letters, digits and '_'. Braces around anything else are text:
+// then letters, digits and '_', and may have a format (see FormatMark). Braces
+// around anything else are text:
 // `${HOME:-none}`, `{ echo a; }`, `{a,b}`, `{"json": 1}`, `{}`. Requiring them
 // to be doubled would break existing shell lines and JSON.
 //
@@ -60,6 +69,10 @@ func Placeholders(src string) []Placeholder {
 		if end == name {
 			continue
 		}
+		nameEnd, format := end, leadingFormat(src[end:])
+		if format != "" {
+			end += len(FormatMark) + len(format)
+		}
 		pairs := 0
 		for end+pairs < len(src) && pairs < name-open && src[end+pairs] == '}' {
 			pairs++
@@ -67,7 +80,7 @@ func Placeholders(src string) []Placeholder {
 		if pairs == 0 {
 			continue
 		}
-		p := Placeholder{Name: src[name:end], From: name - pairs, To: end + pairs}
+		p := Placeholder{Name: src[name:nameEnd], Format: format, From: name - pairs, To: end + pairs}
 		switch {
 		case pairs%2 == 0:
 			p.Kind = PlaceholderLiteral
@@ -80,19 +93,43 @@ func Placeholders(src string) []Placeholder {
 	return list
 }
 
+// leadingFormat returns the format in a text that begins with FormatMark, a format and a closing
+// brace, or else "".
+func leadingFormat(text string) string {
+	rest, ok := strings.CutPrefix(text, FormatMark)
+	if !ok {
+		return ""
+	}
+	spec, _, closed := strings.Cut(rest[:min(len(rest), maxFormatBytes)], "}")
+	if _, ok := ParseFormat(spec); !ok || !closed {
+		return ""
+	}
+	return spec
+}
+
+// content is the text between the braces.
+func (p Placeholder) content() string {
+	if p.Format == "" {
+		return p.Name
+	}
+	return p.Name + FormatMark + p.Format
+}
+
+// pairs is how many braces it has on either side.
+func (p Placeholder) pairs() int { return (p.To - p.From - len(p.content())) / 2 }
+
 // literalBraces is how many braces on either side are text.
 func (p Placeholder) literalBraces() int {
-	pairs := (p.To - p.From - len(p.Name)) / 2
 	if p.Kind == PlaceholderVariable {
-		return pairs
+		return p.pairs()
 	}
-	return pairs / 2
+	return p.pairs() / 2
 }
 
 // RenamePlaceholders replaces names of values in the command, the run line and the variables of a
 // job, and returns those that it has found.
 func RenamePlaceholders(spec *volleyv1.JobSpec, newNames map[string]string) (found []string) {
-	rename := func(template *string) {
+	for template := range Templates(spec) {
 		for _, p := range slices.Backward(Placeholders(*template)) {
 			if name, ok := newNames[p.Name]; ok && p.Kind == PlaceholderValue {
 				*template = (*template)[:p.From] + strings.Replace((*template)[p.From:], p.Name, name, 1)
@@ -100,12 +137,54 @@ func RenamePlaceholders(spec *volleyv1.JobSpec, newNames map[string]string) (fou
 			}
 		}
 	}
-	rename(&spec.Run)
-	for i := range spec.GetCommand() {
-		rename(&spec.Command[i])
-	}
-	for _, v := range spec.GetEnv() {
-		rename(&v.Value)
-	}
 	return found
+}
+
+// Templates iterates over the texts of a job and of its node groups in which braces are
+// placeholders: the words of commands, shell scripts, and the values of variables.
+func Templates(spec *volleyv1.JobSpec) iter.Seq[*string] {
+	return func(yield func(*string) bool) {
+		program := func(command []string, run *string, env []*volleyv1.EnvVar) bool {
+			if script, err := ScriptOf(*run); err == nil && script.Shell && !yield(run) {
+				return false
+			}
+			for i := range command {
+				if !yield(&command[i]) {
+					return false
+				}
+			}
+			for _, v := range env {
+				if !yield(&v.Value) {
+					return false
+				}
+			}
+			return true
+		}
+		if spec == nil || !program(spec.GetCommand(), &spec.Run, spec.GetEnv()) {
+			return
+		}
+		for _, g := range spec.GetMultiNode().GetGroups() {
+			if !program(g.GetCommand(), &g.Run, g.GetEnv()) {
+				return
+			}
+		}
+	}
+}
+
+// HasFormats returns what JobSpec.has_formats must be.
+func HasFormats(spec *volleyv1.JobSpec) bool {
+	isFormatted := func(p Placeholder) bool { return p.Format != "" && p.Kind != PlaceholderVariable }
+	for template := range Templates(spec) {
+		if strings.Contains(*template, FormatMark) && slices.ContainsFunc(Placeholders(*template), isFormatted) {
+			return spec.GetAws() == nil // its braces stand for themselves
+		}
+	}
+	return false
+}
+
+// NeedsWrittenValues reports whether a worker without Hello.knows_written_values would give the
+// tasks of a job other arguments or variables.
+func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
+	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
+		slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" })
 }

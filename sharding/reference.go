@@ -77,7 +77,10 @@ func BindTemplate(src string, shell bool, values map[string]string) (string, err
 	}
 	for i, p := range t.parts {
 		if !strings.HasPrefix(p.name, ReferencePrefix) {
-			t.parts[i].quote = verbatim // the worker quotes its value
+			t.parts[i].quote = verbatim // the worker formats and quotes its value
+		}
+		if p.format != nil {
+			t.parts[i].name, t.parts[i].format = p.name+FormatMark+p.format.spec, nil
 		}
 	}
 	var placeholders []int // the offsets of their names in text
@@ -121,7 +124,7 @@ func escapeAround(text string, placeholders []int) (string, error) {
 	var b strings.Builder
 	done := 0
 	for _, p := range Placeholders(text) {
-		pairs := (p.To - p.From - len(p.Name)) / 2
+		pairs := p.pairs()
 		_, isPlaceholder := slices.BinarySearch(placeholders, p.From+pairs)
 		switch {
 		case p.Kind == PlaceholderVariable && isPlaceholder:

@@ -17,7 +17,8 @@ type Space struct {
 	names       *paramNameTable
 	axes        []axis
 	whens       []*expression
-	conditional []int // parameters with a `when`, in topological order
+	excludes    []*expression // already applied; kept for IdleConditions
+	conditional []int         // parameters with a `when`, in topological order
 	size        uint64
 
 	factors []gridFactor // GRID

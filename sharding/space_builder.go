@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -15,7 +16,7 @@ import (
 // sweep and builds its Space.
 type spaceBuilder struct {
 	names       []string
-	headers     []string // of a table; see volleyv1.Table
+	headers     []string // nil, or the names as written; see volleyv1.Table
 	axes        []axis
 	whens       []*expression // by parameter, nil without a condition
 	whenSources []string
@@ -63,6 +64,7 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 		return nil, err
 	}
 	s.names, s.axes, s.whens, s.conditional = newParamNameTable(b.names), b.axes, b.whens, b.conditionalParams()
+	s.excludes = b.excludes
 	if len(b.headers) > 0 {
 		s.names = newRecordNameTable(b.headers, b.names)
 	}
@@ -120,8 +122,9 @@ func (b *spaceBuilder) readParams(sw *volleyv1.Sweep) error {
 		duplicates: sw.GetSampler() == volleyv1.Sampler_SAMPLER_ZIP,
 	}
 	seen := make(nameSet, len(sw.GetParams()))
+	var written []string
 	for _, p := range sw.GetParams() {
-		path := "sweep.params." + clipText(p.GetName())
+		path := "sweep.params." + clipText(WrittenName(p))
 		if err := checkName(path, p.GetName()); err != nil {
 			return err
 		}
@@ -137,9 +140,20 @@ func (b *spaceBuilder) readParams(sw *volleyv1.Sweep) error {
 		}
 		b.names = append(b.names, p.GetName())
 		b.axes = append(b.axes, a)
+		written = append(written, WrittenName(p))
 	}
+	if slices.Equal(written, b.names) {
+		return nil
+	}
+	if aliases, err := ColumnAliases(written); err != nil || !slices.Equal(aliases, b.names) {
+		return errAt("sweep.params", "", "the names of the parameters are not the aliases of their written names")
+	}
+	b.headers = written
 	return nil
 }
+
+// WrittenName returns the name that a parameter has in its job file.
+func WrittenName(p *volleyv1.Param) string { return cmp.Or(p.GetWrittenName(), p.GetName()) }
 
 func (b *spaceBuilder) scope() scope {
 	sc := scope{names: b.names, index: make(map[string]int, len(b.names)), kinds: make([]kindSet, len(b.names))}
@@ -162,7 +176,7 @@ func (b *spaceBuilder) readExpressions(params []*volleyv1.Param) error {
 		if p.GetWhen() == "" {
 			continue
 		}
-		list, err := compileExpression("sweep.params."+p.GetName()+".when", p.GetWhen(), sc, false)
+		list, err := compileExpression("sweep.params."+WrittenName(p)+".when", p.GetWhen(), sc, false)
 		if err != nil {
 			return err
 		}

@@ -40,8 +40,13 @@ func NearestWordWithin(word string, candidates []string, typos int) string {
 }
 
 // NearestFile returns the name in the directory of missing that is nearest to
-// its base name, or "".
+// its base name, or "". For a path of Windows, data\a.csv, that is data/a.csv.
 func NearestFile(missing string, wantDir bool) string {
+	if slashed := strings.ReplaceAll(filepath.Base(missing), `\`, "/"); slashed != filepath.Base(missing) {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(missing), slashed)); err == nil {
+			return slashed
+		}
+	}
 	dir, err := os.Open(filepath.Dir(missing))
 	if err != nil {
 		return ""

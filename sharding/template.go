@@ -23,6 +23,7 @@ type Template struct {
 type templatePart struct {
 	literal string
 	name    string
+	format  *Format // nil: none
 	offset  int
 	quote   quoting
 	// guard keeps the value's line from ending a here-document.
@@ -48,14 +49,18 @@ func ParseTemplate(src string) (*Template, error) {
 		inner := p.literalBraces()
 		literal.WriteString(src[p.From : p.From+inner])
 		if p.Kind == PlaceholderValue {
-			t.parts = append(t.parts, templatePart{literal: literal.String(), name: p.Name, offset: p.From})
+			part := templatePart{literal: literal.String(), name: p.Name, offset: p.From}
+			if format, ok := ParseFormat(p.Format); ok {
+				part.format = new(format)
+			}
+			t.parts = append(t.parts, part)
 			t.size += literal.Len()
 			literal.Reset()
 			if !slices.Contains(t.names, p.Name) {
 				t.names = append(t.names, p.Name)
 			}
 		} else {
-			literal.WriteString(p.Name)
+			literal.WriteString(p.content())
 		}
 		literal.WriteString(src[p.To-inner : p.To])
 	}
@@ -78,9 +83,9 @@ func (t *Template) String() string { return t.src }
 func (t *Template) Names() []string { return slices.Clone(t.names) }
 
 // Append appends the text of the template to dst; it allocates nothing beyond
-// that (except for values in here-documents and quotes). A name that lookup
-// does not know is an *Error, and so is a value that cannot be quoted for its
-// position in a shell line.
+// that (except for values with formats, in here-documents and in quotes). A name
+// that lookup does not know is an *Error, and so is a value that does not fit its
+// format, or cannot be quoted for its position in a shell line.
 func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 	first := len(dst)
 	var at []int
@@ -97,6 +102,13 @@ func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 		var ok bool
 		if dst, ok = lookup(dst, p.name); !ok {
 			return dst[:start], templateError(t.src, p.offset, "there is no parameter "+p.name+"; for a literal {"+p.name+"} write {{"+p.name+"}}")
+		}
+		if p.format != nil {
+			text, err := p.format.Apply(string(dst[start:]))
+			if err != nil {
+				return dst[:start], templateError(t.src, p.offset, p.name+": "+err.Error())
+			}
+			dst = append(dst[:start], text...)
 		}
 		if p.quote == verbatim {
 			continue
@@ -175,7 +187,7 @@ func EscapeTemplate(s string) string {
 			continue
 		}
 		// Double the braces: expansion removes half of them.
-		pairs := (p.To - p.From - len(p.Name)) / 2
+		pairs := p.pairs()
 		b.WriteString(s[done:p.From])
 		b.WriteString(strings.Repeat("{", pairs))
 		b.WriteString(s[p.From:p.To])

@@ -54,6 +54,19 @@ func JSONValue(compact string) Value {
 	return Value{kind: KindString, valueForm: valueForm{isJSON: true}, str: compact}
 }
 
+// WrittenNumberValue is NumberValue for a number that tasks get as it is written: 1.0, 1e-4.
+func WrittenNumberValue(text string) Value {
+	v := NumberValue(text)
+	var buf [32]byte
+	if v.kind == KindFloat && string(v.appendPlain(buf[:0])) != text && v.isSpelled(text) {
+		v.str = text
+	}
+	return v
+}
+
+// IsRespelled reports whether v is a number or bool whose text is not the usual one.
+func (v Value) IsRespelled() bool { return v.kind != KindString && v.str != "" }
+
 // IntValue returns n as a Value.
 func IntValue(n int64) Value { return Value{kind: KindInt, bits: uint64(n)} }
 
