@@ -241,6 +241,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
 		return nil, err
 	}
+	if err := c.checkKnowsWrittenValues(ctx, "submit job", s.Spec); err != nil {
+		return nil, err
+	}
 	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
 		return nil, err
 	}
@@ -341,6 +344,19 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 	info, err := c.ServerInfo(ctx)
 	if err == nil && !info.GetKnowsGroups() {
 		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `group` and `share`: upgrade it"}
+	}
+	return err
+}
+
+// checkKnowsWrittenValues refuses a cluster that would leave formats as text, or lose the names of parameters.
+func (c *Client) checkKnowsWrittenValues(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
+	hasWrittenName := func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" }
+	if !spec.GetHasFormats() && !slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName) {
+		return nil
+	}
+	info, err := c.ServerInfo(ctx)
+	if err == nil && !info.GetKnowsWrittenValues() {
+		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for formats such as {index:03d}, and for names of parameters such as model.depth: upgrade them"}
 	}
 	return err
 }

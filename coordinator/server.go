@@ -661,6 +661,9 @@ func (s *Server) addServerInfo(out *volleyv1.GetServerInfoResponse) {
 			if m.Formats.Max != 0 && m.Formats.Max < state.FormatRecords {
 				out.KnowsRecords = false
 			}
+			if m.Formats.Max != 0 && m.Formats.Max < state.FormatWrittenValues {
+				out.KnowsWrittenValues = false
+			}
 		}
 	}
 }

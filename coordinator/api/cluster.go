@@ -31,7 +31,8 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	out.KnowsGroups = state.MaxFormat() >= state.FormatShares
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
-		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st)
+		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsRecords)
+		out.KnowsWrittenValues = state.MaxFormat() >= state.FormatWrittenValues && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsWrittenValues)
 	})
 	if s.info != nil {
 		s.info(out)
@@ -40,13 +41,13 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	return out, toStatus(err)
 }
 
-// hasOnlyOldWorkers reports whether workers are connected, and none of them can run maps with Map.data.
-func (s *clusterService) hasOnlyOldWorkers(st *state.State) (old bool) {
+// hasOnlyOldWorkers reports whether workers are connected, and none of them knows a feature.
+func (s *clusterService) hasOnlyOldWorkers(st *state.State, knows func(*volleyv1.Hello) bool) (old bool) {
 	for _, w := range st.Workers() {
 		if connected, _ := s.workers.LastHeard(w.Num); !connected {
 			continue
 		}
-		if old = !w.Hello.GetKnowsRecords(); !old {
+		if old = !knows(w.Hello); !old {
 			break
 		}
 	}

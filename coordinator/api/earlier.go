@@ -261,11 +261,11 @@ func withWritten(spec *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) 
 // withCellsAsWritten is withWritten for two sweeps from a file, in which one column
 // may have both 2 and 2.0, or true and True. A cell that equals the one in the same
 // place of the next sweep gets that one's spelling, so that an unchanged file runs
-// nothing again.
+// nothing again. Clients that record spellings mean them.
 func withCellsAsWritten(spec, next *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) (*volleyv1.JobSpec, bool) {
 	before, now := spec.GetSpace().GetSweep(), next.GetSpace().GetSweep()
 	spec, changed := withWritten(spec, texts)
-	if before.GetSampler() != volleyv1.Sampler_SAMPLER_FILE || now.GetSampler() != volleyv1.Sampler_SAMPLER_FILE ||
+	if spec.GetFindsOpened() || before.GetSampler() != volleyv1.Sampler_SAMPLER_FILE || now.GetSampler() != volleyv1.Sampler_SAMPLER_FILE ||
 		!slices.Equal(before.GetTable().GetColumns(), now.GetTable().GetColumns()) {
 		return spec, changed
 	}

@@ -69,6 +69,9 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 	if awsid.RunsAsOnAws(spec) {
 		return nil // its braces stand for themselves
 	}
+	if sharding.HasFormats(spec) && !spec.GetHasFormats() {
+		return invalid("has_formats must be set, since a placeholder has a format")
+	}
 	if err := known.checkProgram("", spec.GetCommand(), spec.GetRun(), spec.GetEnv()); err != nil {
 		return err
 	}

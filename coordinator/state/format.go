@@ -65,6 +65,8 @@ const (
 	FormatPools = 7
 	// FormatProvenance adds the project of a job, the paths that it watches and the results that it depends on.
 	FormatProvenance = 8
+	// FormatWrittenValues adds formats of placeholders, written names and numbers, and Slurm's variables.
+	FormatWrittenValues = 8
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:

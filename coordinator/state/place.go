@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Place says which workers may run the tasks of a job, and in which order they are tried.
@@ -21,6 +22,8 @@ type Place struct {
 	gpuNumbers bool
 	// aws: only workers that know JobSpec.aws.
 	aws bool
+	// writtenValues: only workers with Hello.knows_written_values.
+	writtenValues bool
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -46,6 +49,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 		aws:        spec.GetAws() != nil,
 		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
+	place.writtenValues = sharding.NeedsWrittenValues(spec)
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
 	if p.GetPool() != "" || p.GetZone() != "" || len(p.GetLabels()) > 0 {
@@ -75,6 +79,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	}
 	if place.aws {
 		parts = append(parts, "aws")
+	}
+	if place.writtenValues {
+		parts = append(parts, "written values")
 	}
 	if place.image = newImageNeeds(spec); place.image != nil {
 		parts = append(parts, place.image.key())
@@ -122,6 +129,7 @@ func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w
 
 func (p *Place) isTooOld(w *Worker) bool {
 	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() ||
+		p.writtenValues && !w.Hello.GetKnowsWrittenValues() ||
 		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
 }
 

@@ -280,7 +280,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 			p.path = path
 		}
 	}
-	for i, e := range spec.GetEnv() {
+	for i, e := range withSlurmVariables(spec, strings.TrimPrefix(worker.node, "VOLLEY_NODE=")) {
 		if (strings.HasPrefix(e.GetName(), upstreamVariable) || e.GetName() == crawlVariable) && !slices.Contains(p.upstreams, e.GetName()) {
 			p.upstreams = append(p.upstreams, e.GetName())
 		}
