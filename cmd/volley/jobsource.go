@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
@@ -180,17 +181,28 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 	return l, sub, nil
 }
 
-// fitMapToCluster gives a map the form of the first release if the coordinators or all workers are
-// still of that version. Where that is impossible, the refusal or the wait of the job says what to upgrade.
-func fitMapToCluster(ctx context.Context, stderr io.Writer, s *session, l *jobfile.Loaded, sub *client.Submission) error {
-	if l.Data == nil || s.embedded != nil && s.embedded.IsOwner() {
+// fitJobToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where
+// that is impossible, the refusal or the wait of the job says what to upgrade.
+func fitJobToCluster(ctx context.Context, stderr io.Writer, s *session, l *jobfile.Loaded, sub *client.Submission) error {
+	if l.Data == nil && !sharding.NeedsWrittenValues(l.Spec) || s.embedded != nil && s.embedded.IsOwner() {
 		return nil
 	}
 	info, err := s.ServerInfo(ctx)
-	if err != nil || info.GetKnowsRecords() {
+	if err != nil {
 		return err
 	}
 	const older = "warning: a coordinator or all workers run an older volley"
+	if l.Spec.GetSlurmEnv() && !info.GetKnowsWrittenValues() {
+		l.Spec.SlurmEnv = false
+		fmt.Fprintln(stderr, older+": until their upgrade, the script gets none of Slurm's variables but those in `env`")
+	}
+	if data := l.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsWrittenValues() {
+		data.WrittenNumbers = false
+		fmt.Fprintln(stderr, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0")
+	}
+	if l.Data == nil || info.GetKnowsRecords() {
+		return nil
+	}
 	if err := jobfile.ToManifest(ctx, l); ctx.Err() != nil {
 		return context.Cause(ctx)
 	} else if err != nil {

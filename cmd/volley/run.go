@@ -199,7 +199,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
 	}
-	if err := fitMapToCluster(ctx, a.err, r.session, l, &sub); err != nil {
+	if err := fitJobToCluster(ctx, a.err, r.session, l, &sub); err != nil {
 		return err
 	}
 	sub.KeepDone = o.keepDone && !o.from.sharesName()

@@ -132,7 +132,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 // prepareSubmit completes the submission of a job, and stores its image.
 func prepareSubmit(ctx context.Context, stderr io.Writer, s *session, o submitOptions, j *pendingJob) error {
 	l, sub := j.loaded, &j.sub
-	if err := fitMapToCluster(ctx, stderr, s, l, sub); err != nil {
+	if err := fitJobToCluster(ctx, stderr, s, l, sub); err != nil {
 		return err
 	}
 	warnLargeFiles(stderr, s, l)

@@ -13,8 +13,7 @@
 #SBATCH --mem=64M
 set -euo pipefail
 
-# The one line that a script needs to run under both.
-index=${SLURM_ARRAY_TASK_ID:-${VOLLEY_INDEX:?run me as a task of an array}}
+index=${SLURM_ARRAY_TASK_ID:?run me as a task of an array}
 
 terms=50000
 first=$((index * terms + 1))

@@ -156,11 +156,16 @@ func (b *builder) list() (pattern bool, err error) {
 		b.at.bucketURL = strings.TrimSuffix(objects[0].URL, objects[0].Key)
 		return objects[0].URL != over, nil
 	}
-	files, pattern, err := sharding.FindFiles(b.ctx, b.at.dir, over)
-	for _, f := range files {
+	found, err := sharding.SearchFiles(b.ctx, b.at.dir, over)
+	for _, f := range found.Files {
 		add(listedFile{name: f.Name(b.at.dir), size: f.Size, modTime: f.ModTime})
 	}
-	return pattern, err
+	for _, link := range found.DeadLinks[:min(len(found.DeadLinks), maxWarnings)] {
+		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
+			Name: sharding.FoundFile{Path: link}.Name(b.at.dir), Msg: "this link leads nowhere, and is left out", Hint: "remove it, or restore its target",
+		}})
+	}
+	return found.IsPattern, err
 }
 
 func (b *builder) build(options table.Options, isTable bool) (err error) {

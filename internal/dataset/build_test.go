@@ -142,6 +142,21 @@ func TestIdentitiesOfObjects(t *testing.T) {
 }
 
 // Records are hashed in chunks on several goroutines, across files, and one record is longer than a chunk.
+// TestIdentitiesOfWrittenNumbers: a task that gets 1.0 does other work than one that got 1. A program that
+// reads its records from a file has always got them as they are.
+func TestIdentitiesOfWrittenNumbers(t *testing.T) {
+	t.Parallel()
+	const records = `{"x": 1.0}` + "\n" + `{"x": 0.5}` + "\n"
+	alone, sharded := &volleyv1.Map{}, &volleyv1.Map{Shard: &volleyv1.Shard{By: &volleyv1.Shard_Rows{Rows: 2}}}
+	asParams, inFile := identitiesOf(t, "d.jsonl", records, alone), identitiesOf(t, "d.jsonl", records, sharded)
+	if asParams[0] == inFile[0] || asParams[1] != inFile[1] {
+		t.Errorf("as parameters %v, in a file %v", asParams, inFile)
+	}
+	if !alone.GetData().GetWrittenNumbers() || sharded.GetData().GetWrittenNumbers() {
+		t.Errorf("written numbers: as parameters %t, in a file %t", alone.GetData().GetWrittenNumbers(), sharded.GetData().GetWrittenNumbers())
+	}
+}
+
 func TestIdentitiesKeepTheOrderOfRecords(t *testing.T) {
 	t.Parallel()
 	var texts [2][]byte

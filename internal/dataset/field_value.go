@@ -11,7 +11,7 @@ import (
 func FieldValue(f table.Field) sharding.Value {
 	switch f.Kind {
 	case table.Number:
-		return sharding.NumberValue(string(f.Value))
+		return sharding.WrittenNumberValue(string(f.Value))
 	case table.Bool:
 		return sharding.BoolValue(string(f.Value) == "true")
 	case table.Null:
@@ -21,4 +21,9 @@ func FieldValue(f table.Field) sharding.Value {
 	case table.Text:
 	}
 	return sharding.StringValue(string(f.Value))
+}
+
+// isRespelledNumber reports whether a field is a number such as 1.0 or 1e-4, which is not written as usual.
+func isRespelledNumber(f table.Field) bool {
+	return f.Kind == table.Number && FieldValue(f).IsRespelled()
 }

@@ -21,6 +21,8 @@ const (
 // identities to pieces in order. The zero value with pieces set is ready for beginFile, and can be dropped at any time.
 type identityQueue struct {
 	pieces pieceWriter
+	// hasWrittenNumbers: see DataSet.written_numbers.
+	hasWrittenNumbers bool
 
 	// Of the current file.
 	name   string
@@ -100,6 +102,7 @@ func (q *identityQueue) emptyOldest() error {
 	q.filling = (q.filling + 1) % queuedChunks
 	c := &q.chunks[q.filling]
 	c.hashed.Wait()
+	q.hasWrittenNumbers = q.hasWrittenNumbers || c.hasher.hasWrittenNumbers
 	start := uint32(0)
 	for i, r := range c.records {
 		record, failed := c.text[start:r.end], c.err != nil && i == len(c.records)-1

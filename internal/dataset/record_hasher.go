@@ -5,6 +5,7 @@ package dataset
 import (
 	"bytes"
 	"crypto/sha256"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/table"
 )
@@ -27,6 +28,10 @@ const (
 	hashedPartition = 'p'
 )
 
+// hashedAsWritten ends a record with a number that tasks get as it is written, 1.0, where earlier versions
+// gave them another text, 1. Their results for it are not reused.
+const hashedAsWritten = 'w'
+
 // recordHasher writes the records of one table as they are hashed. Identities depend on the names and
 // values of the fields, not on their order or on how the file writes them.
 //
@@ -39,6 +44,9 @@ type recordHasher struct {
 	prefix    int           // bytes of buf that all records share
 	fields    []table.Field // scratch
 	order     fieldOrder
+	// givesParams says that tasks get the fields of a record as parameters. hasWrittenNumbers is set once
+	// such a record has got hashedAsWritten.
+	givesParams, hasWrittenNumbers bool
 }
 
 // reset prepares for the records of another file, to which its partitions give some fields.
@@ -69,7 +77,7 @@ func (h *recordHasher) reset(d table.Dialect, columns []string, partitions []tab
 
 // resetLike prepares for the records of the file of other.
 func (h *recordHasher) resetLike(other *recordHasher) {
-	h.dialect, h.delimiter, h.prefix = other.dialect, other.delimiter, other.prefix
+	h.dialect, h.delimiter, h.prefix, h.givesParams = other.dialect, other.delimiter, other.prefix, other.givesParams
 	if h.buf == nil { // small buffers of two hashers could share a cache line, which both write for each record
 		h.buf, h.fields, h.order.ends = make([]byte, 0, 1024), make([]table.Field, 0, 32), make([]int, 0, 128)
 	}
@@ -110,6 +118,9 @@ func (h *recordHasher) hashedText(record []byte) (_ []byte, hasOtherKeys bool, e
 		for _, i := range h.order.order {
 			f := &h.fields[i]
 			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
+		}
+		if h.givesParams && slices.ContainsFunc(h.fields, isRespelledNumber) {
+			b, h.hasWrittenNumbers = append(b, hashedAsWritten), true
 		}
 	}
 	for b[0] == hashedRow && len(b) > h.prefix && b[len(b)-1] == ',' { // spreadsheets pad rows with empty cells

@@ -46,6 +46,7 @@ type copiedFile struct {
 
 func (s *tableScanner) scanAll() error {
 	s.identities.pieces.blobs, s.dialects = s.blobs, map[string]int{}
+	s.identities.hasher.givesParams = !sharding.HasManyRecords(s.m.GetShard()) && !s.m.GetServe()
 	if s.o.Partitions {
 		var err error
 		if s.index.partitions, err = findPartitions(s.at, &s.found); err != nil {
@@ -84,6 +85,7 @@ func (s *tableScanner) scanAll() error {
 	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
 		return overError(s.m.GetOver(), "%v", err)
 	}
+	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err

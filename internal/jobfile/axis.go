@@ -129,6 +129,7 @@ func readAxis(d *decoder, n *node, path string, p *volleyv1.Param) {
 		if a.scale != volleyv1.Scale_SCALE_UNSPECIFIED {
 			x.FloatRange.Scale = a.scale
 		}
+		spellRange(d, a.at[is], keyPath(path, is), p)
 	case *volleyv1.Param_IntRange:
 		if is != "int" {
 			return

@@ -110,30 +110,6 @@ func bracedTexts(text string) []braced {
 // from an offset on.
 type shift struct{ from, by int }
 
-// translate returns text with aliases in place of the names of columns.
-func (c columnNames) translate(text string) (string, []shift) {
-	var out strings.Builder
-	var shifts []shift
-	done := 0
-	for _, b := range bracedTexts(text) {
-		name, isColumn := c.aliasOf(b.name)
-		pairs := b.pairs
-		switch {
-		case c.keepsMeaning(b.name):
-			continue
-		case b.isValue() && isColumn:
-		case !b.isValue() && !sharding.ValidName(b.name) && (isColumn || c.nearest(b.name) != ""):
-			name, pairs = b.name, pairs/2 // workers halve only the braces around a valid name
-		default:
-			continue
-		}
-		out.WriteString(text[done:b.from] + strings.Repeat("{", pairs) + name + strings.Repeat("}", pairs))
-		done = b.to
-		shifts = append(shifts, shift{from: out.Len(), by: out.Len() - done})
-	}
-	return out.String() + text[done:], shifts
-}
-
 // originalOffset undoes the shifts of translate for an offset.
 func originalOffset(offset int, shifts []shift) int {
 	for _, s := range slices.Backward(shifts) {
@@ -155,7 +131,8 @@ func (c columnNames) nearest(name string) string {
 		}
 		keys[i] = withoutSeparators(label)
 	}
-	if !looksLikeName(name) {
+	isDotted := slices.ContainsFunc(c.labels, func(label string) bool { return strings.Contains(label, ".") }) && !strings.HasPrefix(name, ".")
+	if !looksLikeName(name) && (!isDotted || !looksLikeName(strings.ReplaceAll(name, ".", "_"))) {
 		return ""
 	}
 	if near := sharding.NearestWordWithin(withoutSeparators(name), keys, 1); near != "" {

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -288,6 +289,8 @@ func (d *decoder) duration(n *node, path string) (int64, bool) {
 	v, err := parseQuantity(n.text, timeUnits, timeFactors, true)
 	var unit unitError
 	switch {
+	case errors.Is(err, errDecimalComma):
+		d.errorf(n, path, commaHint(n.text, timeUnits, timeFactors), "%s: %s %s", path, n.describe(), err)
 	case errors.Is(err, errNoQuantity):
 		hint := ""
 		if clockRE.MatchString(n.text) {
@@ -320,6 +323,8 @@ func (d *decoder) size(n *node, path string) (int64, bool) {
 	v, err := parseQuantity(n.text, sizeUnits, sizeFactors, false)
 	var unit unitError
 	switch {
+	case errors.Is(err, errDecimalComma):
+		d.errorf(n, path, commaHint(n.text, sizeUnits, sizeFactors), "%s: %s %s", path, n.describe(), err)
 	case errors.Is(err, errNoQuantity):
 		d.errorf(n, path, "", "%s must be %s, not %s", path, want, n.describe())
 	case errors.Is(err, errNoUnit):
@@ -357,7 +362,7 @@ func (d *decoder) cpu(n *node, path string) (int64, bool) {
 				hint = strings.TrimRight(strings.TrimRight(hint, "0"), ".")
 			}
 		}
-		d.errorf(n, path, hint, "%s must be a number of CPUs such as 1 or 0.5, not %s", path, n.describe())
+		d.errorf(n, path, cmp.Or(hint, decimalPointHint(n.text)), "%s must be a number of CPUs such as 1 or 0.5, not %s", path, n.describe())
 	case v.Sign() <= 0 || v.Cmp(big.NewRat(most, 1)) > 0:
 		d.errorf(n, path, "", "%s must be more than 0 and at most %d, not %s", path, most, n.describe())
 	case !milli.IsInt():
@@ -378,7 +383,7 @@ func (d *decoder) gpuShare(n *node, path string) (int64, bool) {
 		if n.kind == kindString && n.style != stylePlain {
 			hint = gpuHint(n)
 		}
-		d.errorf(n, path, hint, "%s must be a share of a GPU such as 0.25, or auto, not %s", path, n.describe())
+		d.errorf(n, path, cmp.Or(decimalPointHint(n.text), hint), "%s must be a share of a GPU such as 0.25, or auto, not %s", path, n.describe())
 	case v.Cmp(big.NewRat(1, 1)) > 0:
 		d.errorf(n, path, "`count` is the number of GPUs, `share` the fraction of each", "%s must be from 0.01 to 1, not %s", path, n.describe())
 	case v.Cmp(big.NewRat(1, 100)) < 0:
@@ -565,54 +570,4 @@ func (d *decoder) expression(n *node, path string) string {
 		d.errorf(n, path, "", "%s is empty", path)
 	}
 	return s
-}
-
-func (d *decoder) paramName(key *node, path string) bool {
-	switch {
-	case !sharding.ValidName(key.text):
-		d.errorf(key, path, "use a letter or '_', then letters, digits and '_'", "%q is not a valid parameter name", clip(key.text, 60))
-	case len(key.text) > maxName:
-		d.errorf(key, path, "", "a parameter name may have at most %d characters, not %d", maxName, len(key.text))
-	case slices.Contains(reservedNames, key.text):
-		d.errorf(key, path, "choose another name", "{%s} is reserved and cannot be a parameter", key.text)
-	default:
-		return true
-	}
-	return false
-}
-
-func (d *decoder) value(n *node, path string) (*volleyv1.Value, bool) {
-	switch n.kind {
-	case kindString:
-		if s, ok := d.text(n, path); ok {
-			return &volleyv1.Value{Kind: &volleyv1.Value_StringValue{StringValue: s}}, true
-		}
-		return nil, false
-	case kindBool:
-		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: n.b}}, true
-	case kindInt:
-		if v, ok := n.int64(); ok {
-			return &volleyv1.Value{Kind: &volleyv1.Value_IntValue{IntValue: v}, Text: sharding.WrittenNumber(n.text)}, true
-		}
-		d.errorf(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
-	case kindFloat:
-		if math.IsInf(n.f, 0) || math.IsNaN(n.f) {
-			d.errorf(n, path, "", "%s: %s is not a finite number", path, n.describe())
-			break
-		}
-		if math.Abs(n.f) >= 1<<63 && isInteger(strings.TrimLeft(n.text, "+-"), 10) {
-			d.errorf(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
-			break
-		}
-		return &volleyv1.Value{Kind: &volleyv1.Value_DoubleValue{DoubleValue: n.f}, Text: sharding.WrittenNumber(n.text)}, true
-	case kindNull:
-		d.errorf(n, path, `write "" for empty text`, "%s is empty", path)
-	default:
-		hint := ""
-		if n.kind == kindMap && len(n.entries) == 1 && n.entries[0].val.kind == kindNull {
-			hint = "write text with braces in quotes"
-		}
-		d.errorf(n, path, hint, "%s must be a number, text, true or false, not %s", path, n.describe())
-	}
-	return nil, false
 }

@@ -31,6 +31,11 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
 	}
+	if space := spec.GetSpace(); space.GetMap() != nil || space.GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
+		for template := range sharding.Templates(spec) { // written is from before the columns were known
+			*template, _ = specScope(spec).translate(*template)
+		}
+	}
 	for _, n := range listItems(root.get("passEnv")) {
 		d.PassEnv = append(d.PassEnv, n.text)
 	}
@@ -97,6 +102,7 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	if err == nil {
 		err = j.addVariables(ctx, d.GetPassEnv())
 	}
+	spec.HasFormats = sharding.HasFormats(spec)
 	l := &Loaded{Spec: spec, Array: spec.GetSpace() != nil}
 	if err == nil {
 		l.Size, err = countTasks(spec)
@@ -186,7 +192,8 @@ func (j definedJob) escapeLiteral(text string) string {
 
 // escapeTyped is escapeLiteral for text from the command line, which may have placeholders if the job has many tasks.
 func (j definedJob) escapeTyped(text string) string {
-	if j.spec.GetSpace() != nil || j.spec.GetMultiNode() != nil {
+	if j.spec.GetAws() == nil && (j.spec.GetSpace() != nil || j.spec.GetMultiNode() != nil) {
+		text, _ = specScope(j.spec).translate(text)
 		return text
 	}
 	return j.escapeLiteral(text)

@@ -236,7 +236,7 @@ func (o *Options) applyOverrides(root *node) []Diagnostic {
 			val := *key
 			val.text, val.col = value, utf8.RuneCountInString(name)+2
 			if !hasManyTasks(root) {
-				val.text = sharding.EscapeTemplate(value)
+				val.text, val.isLiteral = sharding.EscapeTemplate(value), true
 			}
 			root.setVariable("env", key, &val)
 			continue

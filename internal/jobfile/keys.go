@@ -149,7 +149,7 @@ var jobFields = []field[jobSpec]{
 		example: "checkpoint: {every: 5m, keep: 2}", read: readCheckpoint,
 	},
 	{
-		key: "dependsOn", typ: "list of mappings", doc: "Jobs that must succeed first.", example: "dependsOn: [{job: prepare}]",
+		key: "dependsOn", typ: "job | mapping | list of them", doc: "Jobs that must succeed first.", example: "dependsOn: [prepare]",
 		read: readDependencies,
 	},
 	{

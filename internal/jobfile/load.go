@@ -132,6 +132,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
+	addSlurmVariables(l.report, spec, root, base)
+	spec.HasFormats = sharding.HasFormats(spec)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
@@ -216,7 +218,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	}
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
-	sc := mapScope(m, m.GetData().GetColumns(), m.GetData().GetOpenColumns())
+	sc := specScope(l.Spec)
 	sc.guessedTable = !hasMapFormat(root) && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
 	newTemplateChecker(l.report, l.Spec, sc).checkAll(root)
 	if l.data.set, err = dataset.Open(ctx, l.Spec, built); err != nil {

@@ -93,7 +93,7 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 	}
 	if !hasManyTasks(root) {
 		for _, n := range list.items {
-			n.text = sharding.EscapeTemplate(n.text)
+			n.text, n.isLiteral = sharding.EscapeTemplate(n.text), true
 		}
 	}
 	if e := root.entry("command"); o.Stdin != "" && e != nil && e.val == list { // redirection needs a shell
@@ -102,7 +102,7 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 			line.WriteString(sharding.ShellQuote(n.text) + " ")
 		}
 		line.WriteString("< " + sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin)))
-		e.key.text, e.val = "run", &node{kind: kindString, src: src, line: 1, col: 1, text: line.String()}
+		e.key.text, e.val = "run", &node{kind: kindString, src: src, line: 1, col: 1, text: line.String(), isLiteral: !hasManyTasks(root)}
 	}
 	file, err := decodeFile(src.name, root)
 	if err != nil {

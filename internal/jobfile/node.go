@@ -48,6 +48,8 @@ type node struct {
 	// text of a scalar: of a quoted one its content, of a plain one the word
 	// as written (so that `version: 1.10` stays 1.10 where text is wanted).
 	text string
+	// isLiteral: the braces in text have been escaped, and mean nothing.
+	isLiteral bool
 	// Only the field of the node's kind is set. An integer is neg and mag, so
 	// that it can exceed int64.
 	b   bool
@@ -286,6 +288,11 @@ func (n *node) find(path string) pathMatch {
 			end := strings.IndexAny(path, ".[")
 			if end < 0 {
 				end = len(path)
+			}
+			for _, e := range f.entries { // the name of a parameter may have dots
+				if rest, ok := strings.CutPrefix(path, e.key.text); ok && (rest == "" || rest[0] == '.' || rest[0] == '[') {
+					end = max(end, len(e.key.text))
+				}
 			}
 			seg := path[:end]
 			path = path[end:]

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -46,7 +45,11 @@ func describeOtherFile(name string, src []byte, root *node) (what, hint string) 
 		if program == "" {
 			program = "bash"
 		}
-		return "a script for " + s.name, fmt.Sprintf("`volley run %s-- %s %s` runs it; docs/migrating.md shows how to translate its %s lines", s.arrayFlags(src), program, file, s.prefix)
+		flags, ok := s.runFlags(string(src))
+		if !ok {
+			return "a script for " + s.name, "its array indexes cannot be read; docs/migrating.md shows how to write a job file for it"
+		}
+		return "a script for " + s.name, fmt.Sprintf("`volley run %s-- %s %s` runs it; docs/migrating.md shows how to translate its %s lines", flags, program, file, s.prefix)
 	}
 	ext := strings.ToLower(filepath.Ext(name))
 	switch base := filepath.Base(name); {
@@ -81,47 +84,6 @@ const (
 	awsBatch     = "an AWS Batch job definition"
 	awsBatchHint = "write a job file with its `command`; docs/migrating.md has the names of the other keys"
 )
-
-// batchSystem is a scheduler whose scripts are recognized by their directives.
-type batchSystem struct {
-	name, prefix string
-	directive    *lazyregexp.Regexp
-	// array matches the first index, the last and the step. variable holds a
-	// task's index.
-	array    *lazyregexp.Regexp
-	variable string
-}
-
-const arrayRange = `(\d+)-(\d+)(?::(\d+))?`
-
-var batchSystems = []batchSystem{
-	{"Slurm", "#SBATCH", lazyregexp.New(`(?m)^#SBATCH\s`), lazyregexp.New(`(?m)^#SBATCH\s.*(?:--array[= ]|-a\s*)` + arrayRange), "SLURM_ARRAY_TASK_ID"},
-	{"PBS", "#PBS", lazyregexp.New(`(?m)^#PBS\s`), lazyregexp.New(`(?m)^#PBS\s.*-J\s*` + arrayRange), "PBS_ARRAY_INDEX"},
-	{"Grid Engine", "#$", lazyregexp.New(`(?m)^#\$ +-`), lazyregexp.New(`(?m)^#\$ .*-t\s*` + arrayRange), "SGE_TASK_ID"},
-	{"LSF", "#BSUB", lazyregexp.New(`(?m)^#BSUB\s`), lazyregexp.New(`(?m)^#BSUB\s.*-J.*\[` + arrayRange), "LSB_JOBINDEX"},
-}
-
-// arrayFlags returns the flags of `volley run` that give the tasks of an array
-// script their original indexes, or "" for a single task.
-func (b *batchSystem) arrayFlags(script []byte) string {
-	m := b.array.FindSubmatch(script)
-	if m == nil {
-		return ""
-	}
-	first, err1 := strconv.Atoi(string(m[1]))
-	last, err2 := strconv.Atoi(string(m[2]))
-	if err1 != nil || err2 != nil || first > last {
-		return ""
-	}
-	if first == 0 && len(m[3]) == 0 {
-		return fmt.Sprintf("--set array=%d --env %s={index} ", last+1, b.variable)
-	}
-	step := ""
-	if len(m[3]) > 0 {
-		step = ", " + string(m[3])
-	}
-	return fmt.Sprintf("--set 'sweep.params.i.range=[%d, %d%s]' --env %s={i} ", first, last+1, step, b.variable)
-}
 
 var snakemakeRule = lazyregexp.New(`(?m)^(?:rule|checkpoint) \w+:`)
 

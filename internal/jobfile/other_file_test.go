@@ -11,7 +11,7 @@ import (
 func TestOtherFiles(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, text, message, hint string }{
-		{"train.sbatch", "#!/bin/bash\n#SBATCH --job-name=basel\n#SBATCH --array=1-20%4\nsrun ./train $SLURM_ARRAY_TASK_ID\n", "a script for Slurm", "`volley run --set 'sweep.params.i.range=[1, 21]' --env SLURM_ARRAY_TASK_ID={i} -- bash train.sbatch` runs it; docs/migrating.md"},
+		{"train.sbatch", "#!/bin/bash\n#SBATCH --job-name=basel\n#SBATCH --array=1-20%4\nsrun ./train $SLURM_ARRAY_TASK_ID\n", "a script for Slurm", "`volley run --set 'sweep.params.i.range=[1, 21]' --env SLURM_ARRAY_TASK_ID={i} --set concurrency=4 -- bash train.sbatch` runs it; docs/migrating.md"},
 		{"a b.slurm", "#!/bin/sh\n#SBATCH -t 1-12:00:00\necho\n", "a script for Slurm", "`volley run -- sh 'a b.slurm'`"},
 		{"job", "#PBS -l walltime=1:00:00\r\n#PBS -J 0-9\r\n./x\r\n", "a script for PBS", "`volley run --set array=10 --env PBS_ARRAY_INDEX={index} -- bash job`"},
 		{"job.sh", "#!/bin/bash\n#$ -cwd -t 0-40:10\n./x\n", "a script for Grid Engine", "range=[0, 41, 10]"},

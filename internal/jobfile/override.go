@@ -22,7 +22,7 @@ func applySettings(root *node, set []string) []Diagnostic {
 			return fail(0, len(s), "expected key=value", "for example, sweep.points=64")
 		}
 		at := root
-		keys := strings.Split(path, ".")
+		keys := splitSettingPath(root, path)
 		from := 0
 		for i, k := range keys {
 			to := from + len(k)
@@ -60,6 +60,23 @@ func applySettings(root *node, set []string) []Diagnostic {
 		}
 	}
 	return nil
+}
+
+// splitSettingPath splits the key of a setting at its dots, but for those in the name of a parameter:
+// sweep.params.model.depth is the parameter model.depth. A last part such as steps is a key of the
+// parameter before it, unless the file has a parameter of the whole name.
+func splitSettingPath(root *node, path string) []string {
+	name, ok := strings.CutPrefix(path, "sweep.params.")
+	if !ok || slices.Contains(strings.Split(name, "."), "") {
+		return strings.Split(path, ".")
+	}
+	params := root.get("sweep").get("params")
+	if dot := strings.LastIndexByte(name, '.'); dot >= 0 && params.entry(name) == nil {
+		if owner, key := name[:dot], name[dot+1:]; params.entry(owner) != nil || slices.Contains(fieldKeys(axisFields), key) {
+			return []string{"sweep", "params", owner, key}
+		}
+	}
+	return []string{"sweep", "params", name}
 }
 
 // parseSettingValue parses what follows the equals sign. The text before it is

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"errors"
 	"fmt"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -22,8 +23,11 @@ type document struct {
 func parse(name string, src []byte, o Options) (*File, error) {
 	text, ds := normalise(name, src)
 	var root *node
+	var invisible *Diagnostic
 	if ds == nil {
-		root, ds = parseYAML(newSource(name, text), text)
+		lines := newSource(name, text)
+		root, ds = parseYAML(lines, text)
+		invisible = findInvisible(lines)
 	}
 	if other := diagnoseOtherFile(name, src, root); other != nil {
 		return nil, &Error{[]Diagnostic{*other}}
@@ -31,10 +35,20 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	if ds == nil {
 		ds = o.applyOverrides(root)
 	}
-	if ds != nil {
-		return nil, &Error{sortDiagnostics(ds)}
+	var file *File
+	var err error = &Error{sortDiagnostics(ds)}
+	if ds == nil {
+		file, err = decodeFile(name, root)
 	}
-	return decodeFile(name, root)
+	if invisible == nil {
+		return file, err
+	}
+	if others, failed := errors.AsType[*Error](err); failed { // it comes first, as their likely cause
+		return nil, &Error{append([]Diagnostic{*invisible}, others.Diagnostics...)}
+	}
+	file.doc.report.warn(*invisible)
+	file.Warnings = sortDiagnostics(file.doc.report.warnings)
+	return file, nil
 }
 
 // decodeFile makes the spec of a parsed file, and runs all checks that need no
@@ -85,7 +99,7 @@ func checkSpace(r *report, spec *volleyv1.JobSpec, root *node) (size uint64) {
 // parameter names come from a table or data set.
 func checkTemplateSyntax(r *report, spec *volleyv1.JobSpec, root *node) {
 	seen := len(r.warnings)
-	newTemplateChecker(r, spec, scope{isMap: true, open: true}).checkAll(root)
+	newTemplateChecker(r, spec, scope{isMap: true, open: true}).checkMapping(root, "")
 	r.warnings = r.warnings[:seen]
 }
 

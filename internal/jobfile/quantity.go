@@ -14,15 +14,16 @@ import (
 // Units, in the order in which messages list them. A bare M is refused, since
 // half of all tools mean 2^20 by it and the other half 10^6.
 var (
-	sizeUnits     = []string{"B", "kB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB"}
-	sizeFactors   = []int64{1, 1e3, 1e6, 1e9, 1e12, 1 << 10, 1 << 20, 1 << 30, 1 << 40}
-	timeUnits     = []string{"ms", "s", "m", "h", "d"}
-	timeFactors   = []int64{1, 1e3, 60e3, 3600e3, 86400e3}
-	maxQuantity   = new(big.Rat).SetInt64(math.MaxInt64)
-	errNoUnit     = errors.New("has no unit")
-	errNoQuantity = errors.New("is not a quantity")
-	errTooLarge   = errors.New("is too large")
-	errNegative   = errors.New("must not be negative")
+	sizeUnits       = []string{"B", "kB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB"}
+	sizeFactors     = []int64{1, 1e3, 1e6, 1e9, 1e12, 1 << 10, 1 << 20, 1 << 30, 1 << 40}
+	timeUnits       = []string{"ms", "s", "m", "h", "d"}
+	timeFactors     = []int64{1, 1e3, 60e3, 3600e3, 86400e3}
+	maxQuantity     = new(big.Rat).SetInt64(math.MaxInt64)
+	errNoUnit       = errors.New("has no unit")
+	errNoQuantity   = errors.New("is not a quantity")
+	errDecimalComma = errors.New("has a comma")
+	errTooLarge     = errors.New("is too large")
+	errNegative     = errors.New("must not be negative")
 )
 
 // parseQuantity reads one `<decimal><unit>` or, when several is set, a sequence
@@ -33,6 +34,9 @@ func parseQuantity(s string, units []string, factors []int64, several bool) (*bi
 	}
 	if strings.HasPrefix(s, "-") {
 		return nil, errNegative
+	}
+	if strings.Contains(s, ",") {
+		return nil, errDecimalComma
 	}
 	sum := new(big.Rat)
 	rest := s

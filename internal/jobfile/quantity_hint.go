@@ -3,7 +3,9 @@
 package jobfile
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,8 +81,34 @@ func sizeHint(text string) string {
 	switch {
 	case strings.Trim(text, "0.") == "":
 		return "remove it for no limit"
+	case !isFloat(text):
+		return ""
 	case isInteger(text, 10):
 		return fmt.Sprintf("%sMiB, or %sB for bytes", text, text)
 	}
 	return fmt.Sprintf("%sMiB, or %sGiB", text, text)
+}
+
+// thousandsRE matches a number whose commas may separate thousands.
+var thousandsRE = lazyregexp.New(`^[1-9][0-9]{0,2}(,[0-9]{3})+($|[^0-9,])`)
+
+// commaHint suggests what a size or a duration with a comma may mean: 2.5GB for 2,5GB.
+func commaHint(text string, units []string, factors []int64) string {
+	readings := []string{strings.ReplaceAll(text, ",", ".")}
+	if thousandsRE.MatchString(text) {
+		readings = []string{strings.ReplaceAll(text, ",", ""), readings[0]}
+	}
+	readings = slices.DeleteFunc(readings, func(reading string) bool {
+		v, err := parseQuantity(reading, units, factors, true)
+		return err != nil || !v.IsInt()
+	})
+	return cmp.Or(writeHint(strings.Join(readings, " or ")), "write a decimal point, and one of the units "+strings.Join(units, ", "))
+}
+
+// decimalPointHint suggests 0.5 for 0,5, or returns "".
+func decimalPointHint(text string) string {
+	if number := strings.Replace(text, ",", ".", 1); number != text && isFloat(number) {
+		return writeHint(number)
+	}
+	return ""
 }

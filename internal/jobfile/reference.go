@@ -90,6 +90,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_CHECKPOINT_DIR, VOLLEY_REQUEUE", doc: "checkpoint: the directory that is saved; a file that the task creates to ask for its next attempt."},
 		{key: "VOLLEY_CHECKPOINT_RANKS", doc: "checkpoint with multiNode: a directory with what all ranks have saved, a folder for each."},
 		{key: "VOLLEY_LIMIT_URL_NAME, VOLLEY_LIMIT_PROXY", doc: "VOLLEY_UPSTREAM_NAME in env: a URL in place of the API's, and a proxy, that keep the limit NAME. See docs/limits.md."},
+		{key: "SLURM_SUBMIT_DIR, SLURM_ARRAY_TASK_ID, SLURM_CPUS_PER_TASK, …", doc: "command or run with a script for Slurm: as sbatch sets them. See docs/migrating.md."},
 		{key: "VOLLEY_CRAWL_URL", doc: "VOLLEY_CRAWL in env: a URL to put before that of a page."},
 		{key: "VOLLEY_LIMIT_TOKEN_NAME", doc: "limits with a concurrency: the number of the task's slot, which only grows."},
 	}},

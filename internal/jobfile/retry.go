@@ -107,15 +107,16 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 var jobRefRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}(:[0-9]{1,19})?$`)
 
 func readDependencies(d *decoder, n *node, path string, s jobSpec) {
-	items, ok := d.list(n, path, "mappings")
-	if !ok {
-		return
+	items := n.items
+	if n.kind != kindList {
+		items = []*node{n}
 	}
 	for i, it := range items {
 		dep, at := &volleyv1.Dependency{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}, indexPath(path, i)
 		if it.isScalar() && it.kind != kindNull {
-			d.errorf(it, at, fmt.Sprintf("write {job: %s}", clip(it.text, 60)), "%s must be a mapping ({job: …, type: …}), not %s", at, it.describe())
-			continue
+			name := it
+			it = &node{kind: kindMap, src: it.src, line: it.line, col: it.col}
+			it.set("job", name)
 		}
 		if !readFields(d, it, at, dependencyFields, dep) {
 			continue

@@ -30,7 +30,7 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		},
 	},
 	{
-		key: "params", typ: "mapping of name to values", doc: "The parameters, in order; their forms are below.", example: "params: {lr: [0.1, 0.2]}",
+		key: "params", typ: "mapping of name to values", doc: "The parameters, in order; their forms are below. A name may have dots: `model.depth`.", example: "params: {lr: [0.1, 0.2]}",
 		read: readParams,
 	},
 	{
@@ -190,13 +190,13 @@ func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		}
 		row := t.addRow()
 		for _, e := range it.entries {
-			if !d.paramName(e.key, keyPath(at, e.key.text)) {
+			if !checkParamName(d, e.key, keyPath(at, e.key.text)) {
 				continue
 			}
 			if e.val.kind == kindNull {
 				continue // an absent cell
 			}
-			if v, ok := d.value(e.val, keyPath(at, e.key.text)); ok && !t.set(row, e.key.text, v) {
+			if v, ok := readParamValue(d, e.val, keyPath(at, e.key.text)); ok && !t.set(row, e.key.text, v) {
 				d.errorf(e.key, at, "", "the points have more than %d parameters in total", sharding.MaxParams)
 				return
 			}
@@ -207,6 +207,9 @@ func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		return
 	}
 	s.Table = t.table()
+	if aliases := paramAliases(t.columns); aliases != nil {
+		s.Table.Headers, s.Table.Columns = t.columns, aliases
+	}
 }
 
 func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {
@@ -218,9 +221,10 @@ func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		d.errorf(n, path, "such as {lr: [0.1, 0.2]}", "%s is empty", path)
 		return
 	}
+	var written []string
 	for _, e := range n.entries {
 		at := keyPath(path, e.key.text)
-		if !d.paramName(e.key, at) {
+		if !checkParamName(d, e.key, at) {
 			continue
 		}
 		p := &volleyv1.Param{Name: e.key.text}
@@ -229,7 +233,12 @@ func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		} else {
 			readChoices(d, e.val, at, p)
 		}
-		s.Params = append(s.Params, p)
+		s.Params, written = append(s.Params, p), append(written, p.Name)
+	}
+	for i, alias := range paramAliases(written) {
+		if p := s.Params[i]; alias != p.Name {
+			p.Name, p.WrittenName = alias, p.Name
+		}
 	}
 }
 
@@ -252,7 +261,7 @@ func readChoices(d *decoder, n *node, path string, p *volleyv1.Param) {
 		if n.kind == kindList {
 			at = indexPath(path, i)
 		}
-		if v, ok := d.value(it, at); ok {
+		if v, ok := readParamValue(d, it, at); ok {
 			c.Values = append(c.Values, v)
 		}
 	}

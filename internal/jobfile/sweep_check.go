@@ -27,6 +27,10 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 		addShardingError(r, root, err, "sweep", sc.params)
 		return 0
 	}
+	checkFormats(r, templates.formats, space)
+	for _, w := range sharding.IdleConditions(space) {
+		warnOfIdleCondition(r, root, w)
+	}
 	rows, all := sharding.Distinct(sw, space)
 	if rows == nil {
 		return space.Len()
@@ -38,6 +42,11 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 	proto.Reset(sw)
 	sw.Sampler, sw.Table = volleyv1.Sampler_SAMPLER_LIST, rows
 	return size
+}
+
+func warnOfIdleCondition(r *report, root *node, w *sharding.Error) {
+	at := root.find(w.Path)
+	r.warn(at.diagIn(w.Offset, w.Offset+1, w.Path, w.Path+": "+w.Msg, ""))
 }
 
 // addShardingError converts an error of package sharding, which names a key, to

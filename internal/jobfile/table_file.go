@@ -226,14 +226,8 @@ func jsonNumber(text string) *volleyv1.Value {
 	if !isFloat(digits) && !isInteger(digits, 10) {
 		return sharding.StringValue(text).Proto() // NaN or Infinity
 	}
-	f, err := strconv.ParseFloat(text, 64)
-	if err != nil || isInteger(digits, 10) {
+	if _, err := strconv.ParseFloat(text, 64); err != nil || isInteger(digits, 10) {
 		return sharding.JSONValue(text).Proto() // beyond 64 bits: no digit is lost
 	}
-	v := sharding.FloatValue(f).Proto()
-	// 2.0 is passed as 2: programs write integer columns that way when a cell is missing.
-	if _, fraction, _ := strings.Cut(text, "."); strings.Trim(fraction, "0") != "" {
-		v.Text = sharding.WrittenNumber(text)
-	}
-	return v
+	return sharding.WrittenNumberValue(text).Proto()
 }

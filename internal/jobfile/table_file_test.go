@@ -46,9 +46,9 @@ func TestTable(t *testing.T) {
 		"tabs":             {"p.tsv", "a\tb\n1\tx,y\n", []string{`{"a":1,"b":"x,y"}`}},
 		"json": {
 			"p.jsonl", "{\"a\": 1, \"b\": \"x\"}\n\n  {\"b\": null, \"c\": true, \"a\": -1.5e3}\r\n",
-			[]string{`{"a":1,"b":"x"}`, `{"a":-1500,"c":true}`},
+			[]string{`{"a":1,"b":"x"}`, `{"a":-1.5e3,"c":true}`},
 		},
-		"json numbers": {"p.ndjson", `{"a": 9223372036854775807, "b": 1.0}`, []string{`{"a":9223372036854775807,"b":1}`}},
+		"json numbers": {"p.ndjson", `{"a": 9223372036854775807, "b": 1.0}`, []string{`{"a":9223372036854775807,"b":1.0}`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

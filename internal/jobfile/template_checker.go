@@ -21,8 +21,9 @@ type templateChecker struct {
 	scope scope
 	// used are the names that placeholders have referred to so far.
 	used map[string]bool
-	// translated has the new text of each value that names a column.
+	// translated has the new text of each value that names a column or has a format.
 	translated map[*node]string
+	formats    []formatUse
 }
 
 func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateChecker {
@@ -30,30 +31,35 @@ func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateCh
 }
 
 // checkAll checks every value that may have placeholders. Where those name
-// columns, it replaces them by aliases, in root and in the spec.
+// columns or have formats, it translates them, in root and in the spec.
 func (c *templateChecker) checkAll(root *node) {
 	c.checkMapping(root, "")
 	for i, g := range listItems(root.get("multiNode").get("groups")) {
 		c.checkMapping(g, indexPath("multiNode.groups", i))
 	}
-	if len(c.translated) > 0 {
-		c.applyTranslations(root)
+	if len(c.translated) == 0 {
+		return
+	}
+	c.applyTranslations(root, c.spec.GetCommand(), &c.spec.Run, c.spec.GetEnv())
+	for i, n := range listItems(root.get("multiNode").get("groups")) {
+		g := c.spec.GetMultiNode().GetGroups()[i]
+		c.applyTranslations(n, g.GetCommand(), &g.Run, g.GetEnv())
 	}
 }
 
-// applyTranslations leaves out multiNode.groups: a job with ranks has no table.
-func (c *templateChecker) applyTranslations(root *node) {
+// applyTranslations changes the program of a job or of a node group, whose mapping is owner.
+func (c *templateChecker) applyTranslations(owner *node, command []string, run *string, env []*volleyv1.EnvVar) {
 	apply := func(n *node, inSpec *string) {
 		if text, ok := c.translated[n]; ok {
 			n.text, *inSpec = text, text
 		}
 	}
-	for i, n := range listItems(root.get("command")) {
-		apply(n, &c.spec.Command[i])
+	for i, n := range listItems(owner.get("command")) {
+		apply(n, &command[i])
 	}
-	apply(root.get("run"), &c.spec.Run)
-	for _, v := range c.spec.GetEnv() {
-		apply(root.get("env").get(v.GetName()), &v.Value)
+	apply(owner.get("run"), run)
+	for _, v := range env {
+		apply(owner.get("env").get(v.GetName()), &v.Value)
 	}
 }
 
@@ -86,6 +92,7 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 				c.warn(diag(fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name), fmt.Sprintf("write {%s} for the field", aliases[0])))
 			}
 		case sharding.ValidName(b.name): // see checkName
+		case parseFormatted(c.scope, n.text, b).isPlaceholder():
 		default:
 			if near := columns.nearest(b.name); near != "" {
 				c.add(diag(fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
@@ -114,8 +121,12 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 	if !n.isScalar() {
 		return
 	}
-	c.checkColumnBraces(n, path)
-	text, shifts := c.scope.columns.translate(n.text)
+	text, shifts := n.text, []shift(nil)
+	if !n.isLiteral {
+		c.checkColumnBraces(n, path)
+		warnOfPlainBraces(c.report, c.scope, n, path)
+		text, shifts = c.scope.translate(n.text)
+	}
 	if text != n.text {
 		if c.translated == nil {
 			c.translated = map[*node]string{}
@@ -140,6 +151,9 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 		case sharding.PlaceholderValue:
 		}
 		c.used[p.Name] = true
+		if format, ok := sharding.ParseFormat(p.Format); ok {
+			c.formats = append(c.formats, formatUse{p.Name, format, diagIn(p.From, p.To, "", "")})
+		}
 		msg, hint := c.scope.checkName(p.Name)
 		if msg == "" {
 			continue
@@ -193,6 +207,11 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 		}
 	}
 	array := c.spec.GetSpace().GetArray() > 0 && !strings.Contains(n.text, "VOLLEY_") && !strings.Contains(n.text, "AWS_BATCH_")
+	for _, b := range bracedTexts(n.text) {
+		if f := parseFormatted(c.scope, n.text, b); b.isValue() && f.isPlaceholder() {
+			c.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variables VOLLEY_INDEX and VOLLEY_PARAMS there"))
+		}
+	}
 	for _, p := range sharding.Placeholders(n.text) {
 		if array && p.Kind == sharding.PlaceholderValue && p.Name == "index" {
 			array = false // one warning is enough
@@ -218,17 +237,18 @@ func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
 	}
 	params := root.get("sweep").get("params")
 	for _, p := range sw.GetParams() {
-		e := params.entry(p.GetName())
+		written := sharding.WrittenName(p)
+		e := params.entry(written)
 		if e == nil || c.used[p.GetName()] {
 			continue
 		}
 		if _, ok := p.GetAxis().(*volleyv1.Param_Repeat); ok {
 			continue
 		}
-		path := keyPath("sweep.params", p.GetName())
+		path := keyPath("sweep.params", written)
 		c.warn(e.key.diag(path,
-			fmt.Sprintf("parameter %q is not used in command, run or env", p.GetName()),
-			fmt.Sprintf("write {%s} where the value is needed; tasks also get it in VOLLEY_PARAM_%s", p.GetName(), strings.ToUpper(p.GetName()))))
+			fmt.Sprintf("parameter %q is not used in command, run or env", written),
+			fmt.Sprintf("write {%s} where the value is needed; tasks also get it in VOLLEY_PARAM_%s", written, strings.ToUpper(p.GetName()))))
 	}
 }
 
@@ -257,6 +277,45 @@ var (
 	mapPlaceholders     = []string{"records", "first", "count"}
 	filePlaceholders    = []string{"path", "file", "stem"}
 )
+
+// aliasOf returns what a template has for a name in braces, or "" if tasks have no such placeholder.
+func (sc scope) aliasOf(name string) string {
+	if alias, ok := sc.columns.aliasOf(name); ok && !sc.columns.keepsMeaning(name) {
+		name = alias
+	}
+	isBuiltin := slices.Contains(builtinPlaceholders, name) || sc.isMap && slices.Contains(mapPlaceholders, name)
+	if isBuiltin && (sc.manyRecords != servesRecords || name == "job") || sc.manyRecords == "" && slices.Contains(sc.params, name) {
+		return name
+	}
+	return ""
+}
+
+// translate returns the template for a text of the job file: it has aliases in place of the names of
+// columns, and sharding.FormatMark before formats.
+func (sc scope) translate(text string) (string, []shift) {
+	var out strings.Builder
+	var shifts []shift
+	done := 0
+	for _, b := range bracedTexts(text) {
+		name, isColumn := sc.columns.aliasOf(b.name)
+		f, pairs := parseFormatted(sc, text, b), b.pairs
+		switch {
+		case sc.columns.keepsMeaning(b.name):
+			continue
+		case b.isValue() && isColumn:
+		case b.isValue() && f.isPlaceholder():
+			name = f.alias + sharding.FormatMark + f.spec
+		case !b.isValue() && !sharding.ValidName(b.name) && (isColumn || f.isPlaceholder() || sc.columns.nearest(b.name) != ""):
+			name, pairs = b.name, pairs/2 // workers halve only the braces of their own placeholders
+		default:
+			continue
+		}
+		out.WriteString(text[done:b.from] + strings.Repeat("{", pairs) + name + strings.Repeat("}", pairs))
+		done = b.to
+		shifts = append(shifts, shift{from: out.Len(), by: out.Len() - done})
+	}
+	return out.String() + text[done:], shifts
+}
 
 // checkShellVariable returns a warning if `${name}` was probably meant as
 // `{name}`: a parameter has that name, and the text sets no such variable.
@@ -365,18 +424,26 @@ func hasPlaceholder(s string) bool {
 // sweepScope is the scope of a sweep whose parameters are known.
 func sweepScope(sw *volleyv1.Sweep) scope {
 	sc := scope{noun: "parameters of the sweep"}
+	headers := slices.Clone(sw.GetTable().GetHeaders())
 	for _, p := range sw.GetParams() {
-		sc.params = append(sc.params, p.GetName())
+		sc.params, headers = append(sc.params, p.GetName()), append(headers, sharding.WrittenName(p))
 	}
 	sc.params = append(sc.params, sw.GetTable().GetColumns()...)
-	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
-		headers := sw.GetTable().GetHeaders()
-		if len(headers) == 0 {
-			headers = sc.params
-		}
+	if len(headers) == 0 {
+		headers = sc.params
+	}
+	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_FILE || !slices.Equal(headers, sc.params) {
 		sc.columns = newColumnNames(headers, sc.params, false)
 	}
 	return sc
+}
+
+// specScope is the scope of a job whose table or data set has been read.
+func specScope(spec *volleyv1.JobSpec) scope {
+	if m := spec.GetSpace().GetMap(); m != nil {
+		return mapScope(m, m.GetData().GetColumns(), m.GetData().GetOpenColumns())
+	}
+	return sweepScope(spec.GetSpace().GetSweep())
 }
 
 const servesRecords = "serve: true"

@@ -98,6 +98,11 @@ func tokenize(src *source, text string) (toks token.Tokens, ds []Diagnostic) {
 type nesting struct{ flow, run int }
 
 func (d *nesting) add(t *token.Token) string {
+	// An item or a word on a new line is nested by its indentation alone. An anchor's name does not
+	// end a sequence of markers.
+	if (t.Type == token.SequenceEntryType || t.Type == token.StringType) && t.Prev != nil && t.Prev.Position.Line != t.Position.Line {
+		d.run = 0
+	}
 	switch t.Type {
 	case token.SequenceStartType, token.MappingStartType:
 		d.flow++
@@ -108,10 +113,6 @@ func (d *nesting) add(t *token.Token) string {
 	case token.SequenceEntryType, token.MappingKeyType, token.AnchorType, token.TagType, token.MappingValueType:
 		d.run++
 	case token.StringType:
-		// An anchor's name does not end a sequence of markers; a new line does.
-		if t.Prev != nil && t.Prev.Position.Line != t.Position.Line {
-			d.run = 0
-		}
 	default:
 		d.run = 0
 	}

@@ -1,3 +1,3 @@
 command: [prog, "{lr}"]
 sweep:
-  params: {lr: [99999999999999999999, .inf]}
+  params: {lr: [0xffffffffffffffff, .inf]}

@@ -1,3 +1,3 @@
 command: [prog, "{lr}"]
 sweep:
-  params: {learning-rate: [1], index: [2], lr: [3]}
+  params: {"lr=1": [1], index: [2], lr: [3]}

@@ -1,4 +1,4 @@
 command: [prog, "{lr}"]
 sweep:
   sampler: list
-  points: [{lr: 1}, 2, {"l r": 3}, {lr: [4]}]
+  points: [{lr: 1}, 2, {"l=r": 3}, {lr: [.inf]}]

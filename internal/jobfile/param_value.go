@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// checkParamName reports whether key may name a parameter of a sweep: lr, model.depth, batch-size.
+func checkParamName(d *decoder, key *node, path string) bool {
+	isForbidden := func(r rune) bool { return unicode.IsControl(r) || strings.ContainsRune("{}=:", r) }
+	switch name := key.text; {
+	case !sharding.ValidName(name) && (!strings.ContainsFunc(name, unicode.IsLetter) || strings.ContainsFunc(name, isForbidden) || name != strings.TrimSpace(name)):
+		d.errorf(key, path, "a name has a letter, and none of { } = :", "%q is not a valid parameter name", clip(name, 60))
+	case len(name) > maxName:
+		d.errorf(key, path, "", "a parameter name may have at most %d characters, not %d", maxName, len(name))
+	case slices.Contains(reservedNames, name):
+		d.errorf(key, path, "choose another name", "{%s} is reserved and cannot be a parameter", name)
+	default:
+		return true
+	}
+	return false
+}
+
+// paramAliases returns the names by which templates and variables know parameters, or nil if those
+// are the written ones.
+func paramAliases(written []string) []string {
+	if !slices.ContainsFunc(written, func(name string) bool { return !sharding.ValidName(name) }) {
+		return nil
+	}
+	aliases, _ := sharding.ColumnAliases(written) // NewSpace refuses so many that this fails
+	return aliases
+}
+
+// readParamValue reads one value of a parameter. A list or a mapping becomes JSON.
+func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
+	switch n.kind {
+	case kindString:
+		s, ok := d.text(n, path)
+		return sharding.StringValue(s).Proto(), ok
+	case kindBool:
+		return sharding.BoolValue(n.b).Proto(), true
+	case kindInt, kindFloat:
+		return readParamNumber(d, n, path)
+	case kindNull:
+		d.errorf(n, path, `write "" for empty text`, "%s is empty", path)
+		return nil, false
+	case kindMap:
+		if len(n.entries) == 1 && n.entries[0].val.kind == kindNull && n.entries[0].val.text == "" {
+			d.errorf(n, path, "write text with braces in quotes", "%s is a mapping whose key has no value", path)
+			return nil, false
+		}
+	case kindList:
+	}
+	before := len(d.errors)
+	text := appendJSON(nil, d, n, path)
+	return sharding.JSONValue(string(text)).Proto(), len(d.errors) == before
+}
+
+func readParamNumber(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
+	written := plainDecimal(n.text)
+	value := sharding.FloatValue(n.f)
+	switch integer, fits := n.int64(); {
+	case fits:
+		value = sharding.IntValue(integer)
+	case isInteger(strings.TrimPrefix(written, "-"), 10) && (n.kind == kindInt || math.Abs(n.f) >= 1<<63):
+		if !json.Valid([]byte(written)) { // it begins with 0
+			return sharding.StringValue(written).Proto(), true
+		}
+		return sharding.JSONValue(written).Proto(), true // no digit is lost
+	case n.kind == kindInt:
+		d.errorf(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
+		return nil, false
+	case math.IsInf(n.f, 0) || math.IsNaN(n.f):
+		d.errorf(n, path, "", "%s: %s is not a finite number", path, n.describe())
+		return nil, false
+	}
+	v := value.Proto()
+	if written != value.String() {
+		v.Text = written
+	}
+	return v, true
+}
+
+// plainDecimal returns the digits of a number without an exponent as tasks get them, or else "". What
+// JSON needs is added: .5 is 0.5, and 1. is 1.0.
+func plainDecimal(text string) string {
+	unsigned, negative := strings.CutPrefix(strings.TrimPrefix(text, "+"), "-")
+	if !isFloat(unsigned) || strings.ContainsAny(unsigned, "eE") {
+		return ""
+	}
+	if strings.HasPrefix(unsigned, ".") {
+		unsigned = "0" + unsigned
+	}
+	if strings.HasSuffix(unsigned, ".") {
+		unsigned += "0"
+	}
+	if negative {
+		return "-" + unsigned
+	}
+	return unsigned
+}
+
+// appendJSON appends a value within a list or a mapping as compact JSON, with the keys in their order.
+func appendJSON(dst []byte, d *decoder, n *node, path string) []byte {
+	switch n.kind {
+	case kindNull:
+		return append(dst, "null"...)
+	case kindList:
+		dst = append(dst, '[')
+		for i, item := range n.items {
+			dst = append(appendJSON(dst, d, item, indexPath(path, i)), ',')
+		}
+		return append(bytes.TrimSuffix(dst, []byte(",")), ']')
+	case kindMap:
+		dst = append(dst, '{')
+		for _, e := range n.entries {
+			dst = append(appendJSONText(dst, e.key.text), ':')
+			dst = append(appendJSON(dst, d, e.val, keyPath(path, e.key.text)), ',')
+		}
+		return append(bytes.TrimSuffix(dst, []byte(",")), '}')
+	default:
+	}
+	v, _ := readParamValue(d, n, path) // d has the error
+	text := sharding.ValueOf(v).String()
+	if n.kind == kindString || !json.Valid([]byte(text)) { // JSON has no 007
+		return appendJSONText(dst, text)
+	}
+	return append(dst, text...)
+}
+
+// appendJSONText leaves <, > and & as they are: programs that read no JSON get this too.
+func appendJSONText(dst []byte, text string) []byte {
+	buf := bytes.NewBuffer(dst)
+	encoder := json.NewEncoder(buf)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text) // a string and a buffer never fail
+	return bytes.TrimSuffix(buf.Bytes(), []byte("\n"))
+}

@@ -1,2 +1,0 @@
-command: [/bin/true]
-dependsOn: [prepare]

@@ -1,3 +1,0 @@
-command: [prog, "{lr}"]
-sweep:
-  params: {lr: [1, [2, 3]]}
