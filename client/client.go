@@ -674,14 +674,27 @@ func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
 // Describe returns jobs and tasks by id, in the order of the ids. Unknown ids
 // are left out.
 func (c *Client) Describe(ctx context.Context, withSpec bool, ids ...string) ([]*volleyv1.JobDetail, error) {
-	r, err := call(ctx, c, "describe job", c.jobs.DescribeJobs, &volleyv1.DescribeJobsRequest{JobIds: ids, WithSpec: withSpec})
+	return c.describeInParts(ctx, ids, func(ids []string) *volleyv1.DescribeJobsRequest {
+		return &volleyv1.DescribeJobsRequest{JobIds: ids, WithSpec: withSpec}
+	})
+}
+
+// DescribeReuse is Describe without specs, and with JobDetail.Reused. An older coordinator leaves that empty.
+func (c *Client) DescribeReuse(ctx context.Context, ids ...string) ([]*volleyv1.JobDetail, error) {
+	return c.describeInParts(ctx, ids, func(ids []string) *volleyv1.DescribeJobsRequest {
+		return &volleyv1.DescribeJobsRequest{JobIds: ids, WithReused: true}
+	})
+}
+
+func (c *Client) describeInParts(ctx context.Context, ids []string, request func(ids []string) *volleyv1.DescribeJobsRequest) ([]*volleyv1.JobDetail, error) {
+	r, err := call(ctx, c, "describe job", c.jobs.DescribeJobs, request(ids))
 	if half := len(ids) / 2; half > 0 && status.Code(err) == codes.ResourceExhausted {
 		// Too large for one message: each job may have a manifest of megabytes.
-		first, err := c.Describe(ctx, withSpec, ids[:half]...)
+		first, err := c.describeInParts(ctx, ids[:half], request)
 		if err != nil {
 			return nil, err
 		}
-		second, err := c.Describe(ctx, withSpec, ids[half:]...)
+		second, err := c.describeInParts(ctx, ids[half:], request)
 		return append(first, second...), err
 	}
 	return r.GetJobs(), err

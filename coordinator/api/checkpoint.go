@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -21,18 +22,60 @@ const maxSourceRuns = 10_000
 // namedCheckpoint is the checkpoint that a job names in checkpoint.from.
 type namedCheckpoint struct {
 	job    uint64
-	index  uint64
 	shared bool // all tasks start from the checkpoint of one task
 	size   uint64
 	number uint64
+	// sources say where the store has the checkpoints: those of a reused result are with the task that
+	// ran it. With shared there is one.
+	sources []*volleyv1.CheckpointSource
 }
 
-// source returns the checkpoint as a source for a new job of size tasks.
-func (o *namedCheckpoint) source(size uint64) (*volleyv1.CheckpointSource, error) {
-	if !o.shared && o.size != size {
-		return nil, invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
+// locate sets sources for the tasks of j or, with shared, for the one with that index.
+func (o *namedCheckpoint) locate(st *state.State, j *state.Job, index uint64) {
+	var lastJob uint64
+	add := func(first, count uint64, task state.TaskRef, number uint64) {
+		if n := len(o.sources); n > 0 && number == 0 && task.Job == lastJob {
+			if last := o.sources[n-1]; last.GetNumber() == 0 && last.GetFromFirst()+last.GetCount() == task.Index {
+				last.Count += count
+				return
+			}
+		}
+		if count > 0 && len(o.sources) <= maxSourceRuns {
+			lastJob = task.Job
+			o.sources = append(o.sources, &volleyv1.CheckpointSource{
+				First: first, Count: count, JobId: formatID(task.Job), FromFirst: task.Index, Shared: o.shared, Number: number, Required: true,
+			})
+		}
 	}
-	return &volleyv1.CheckpointSource{Count: size, JobId: formatID(o.job), FromFirst: o.index, Shared: o.shared, Number: o.number, Required: true}, nil
+	if o.shared {
+		task, number := st.CheckpointOf(j, index)
+		add(0, 1, task, cmp.Or(o.number, number))
+		return
+	}
+	next := uint64(0)
+	for _, r := range state.ReusedTasks(j) {
+		add(next, r.GetFirst()-next, state.TaskRef{Job: j.ID, Index: next}, 0)
+		next = r.GetFirst() + r.GetCount()
+		for i := r.GetFirst(); i < next; i++ {
+			task, number := st.CheckpointOf(j, i)
+			add(i, 1, task, number)
+		}
+	}
+	add(next, j.Size-next, state.TaskRef{Job: j.ID, Index: next}, 0)
+}
+
+// sourcesFor returns the checkpoint as the sources of a new job of size tasks.
+func (o *namedCheckpoint) sourcesFor(size uint64) ([]*volleyv1.CheckpointSource, error) {
+	switch {
+	case o.shared:
+		o.sources[0].Count = size
+	case o.size != size:
+		return nil, invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
+	case len(o.sources) > maxSourceRuns:
+		return nil, invalid("checkpoint.from: job %d has reused its results from more than %d ranges of tasks: run it with --fresh, or name one task, as in %d:0",
+			o.job, maxSourceRuns, o.job)
+	}
+	return o.sources, nil
 }
 
 // earlierCheckpoints maps the identity of a point to the earlier tasks that

@@ -88,6 +88,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if req.GetWithSpec() {
 				d.Spec = withoutSecrets(j.Spec)
 			}
+			if req.GetWithReused() {
+				d.Reused = state.ReusedTasks(j)
+			}
 			out.Jobs = append(out.Jobs, d)
 			jobs, specs = append(jobs, job), append(specs, j.Spec)
 		}

@@ -23,7 +23,7 @@ var everyField = []protoreflect.Name{"*"}
 // publicFields has, by message, what everybody may see of a job. All else is left out, so a new
 // field is hidden until it is added here. TestEveryFieldIsClassified lists the others.
 var publicFields = map[protoreflect.Name][]protoreflect.Name{
-	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice"},
+	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused"},
 	"Job": {
 		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
@@ -55,7 +55,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 
 	"CheckpointSource": everyField, "Counts": everyField, "Dependency": everyField, "GpuRequest": everyField, "GpuUsage": everyField,
 	"ImageWait": everyField, "Interruptions": everyField, "Label": everyField, "Money": everyField, "NodeImage": everyField,
-	"Placement": everyField, "RecordCounts": everyField, "Resources": everyField, "Saving": everyField, "SpotAdvice": everyField,
+	"Placement": everyField, "RecordCounts": everyField, "Resources": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
 }
 
 func isPublic(f protoreflect.FieldDescriptor) bool {

@@ -109,7 +109,7 @@ func (s *logService) sendExcerpt(req *volleyv1.ReadLogsRequest, stream grpc.Serv
 // ReadJobLogs implements JobService.
 func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadJobLogsResponse]) error {
 	r := &jobLogs{
-		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), send: stream.Send,
+		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), end: req.GetEndIndex(), send: stream.Send,
 		each: &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt(), Streams: req.GetStreams(), TailBytes: req.GetTailBytes()},
 	}
 	if err := checkLogs(r.each); err != nil {

@@ -35,6 +35,8 @@ type jobLogs struct {
 	// next is the first index of the next page, if there are more.
 	next uint64
 	more bool
+	// end is the first index that is not wanted; 0: all are.
+	end uint64
 
 	send func(*volleyv1.ReadJobLogsResponse) error
 	// logs are buffered for sending and hold bytes of text. failed is the error
@@ -64,7 +66,7 @@ func (r *jobLogs) locate(ctx context.Context) (tasks []loggedTask, err error) {
 			if scanned&0x3ff == 0 {
 				r.next = j.NextTouched(r.next)
 			}
-			if r.more = r.next < j.Size; !r.more {
+			if r.more = r.next < j.Size && (r.end == 0 || r.next < r.end); !r.more {
 				return
 			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {

@@ -219,9 +219,10 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, User: who.user,
 		KeptDone: req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
-		Tally:        true,
-		Origins:      true,
-		ShownReasons: len(spec.GetRetry().GetRules()) > 0 && !awsid.RunsAsOnAws(spec), // its rules are in AWS's words
+		Tally:         true,
+		Origins:       true,
+		ReusesDetails: req.GetReuse(),
+		ShownReasons:  len(spec.GetRetry().GetRules()) > 0 && !awsid.RunsAsOnAws(spec), // its rules are in AWS's words
 	}
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
@@ -250,11 +251,11 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.
-		last, err := from.source(p.size())
+		last, err := from.sourcesFor(p.size())
 		if err != nil {
 			return nil, err
 		}
-		spec.Checkpoint.Sources = append(spec.Checkpoint.Sources, last)
+		spec.Checkpoint.Sources = append(spec.Checkpoint.Sources, last...)
 	}
 	if err := s.encryptSecrets(spec); err != nil {
 		return nil, err
@@ -418,7 +419,10 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 		case numbered && !task && j.Array:
 			refused = invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
 		}
-		o.job, o.index, o.shared, o.size = job, index, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
+		o.job, o.shared, o.size = job, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
+		if refused == nil {
+			o.locate(st, j, index)
+		}
 		if c.From = formatID(job); task {
 			c.From += fmt.Sprint(":", index)
 		}

@@ -69,6 +69,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if s := e.GetSubmit(); s.GetOrigins() && mayWrite(j, state.FormatOrigins) != nil {
 		s.Origins = false
 	}
+	if s := e.GetSubmit(); s.GetReusesDetails() && mayWrite(j, state.FormatReusedDetails) != nil {
+		s.ReusesDetails = false
+	}
 	if s := e.GetSubmit(); s.GetShownReasons() && mayWrite(j, state.FormatShownReasons) != nil {
 		s.ShownReasons = false
 	}

@@ -41,6 +41,7 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 	}
 	if j.MultiNode() != nil {
 		explainMultiNode(s, j, task, h, r)
+		explainFailedDependency(s, j, task, what, r)
 		return r
 	}
 	if (r.State == volleyv1.JobState_JOB_STATE_RUNNABLE || r.State == volleyv1.JobState_JOB_STATE_STARTING) && j.Proto().GetCancelled() {
@@ -53,6 +54,7 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		r.Reason = what + " has succeeded"
 	case volleyv1.JobState_JOB_STATE_FAILED:
 		explainFailure(s, j, task, what, r)
+		explainFailedDependency(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_PENDING:
 		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:

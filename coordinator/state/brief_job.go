@@ -69,7 +69,7 @@ func (b *BriefJob) Task(i uint64, arena *TaskArena, expected int) *volleyv1.Chil
 	if c == nil || r.phase() == phaseNone {
 		return p
 	}
-	add := func(r *record) *volleyv1.Attempt {
+	add := func(r *record) {
 		m := nextOf(&arena.attempts, expected)
 		b.fillAttempt(&m.attempt, r)
 		if m.attempt.Node = b.nodeName(r.worker); r.exit != noExit {
@@ -79,14 +79,14 @@ func (b *BriefJob) Task(i uint64, arena *TaskArena, expected int) *volleyv1.Chil
 			p.Attempts = m.list[:0]
 		}
 		p.Attempts = append(p.Attempts, &m.attempt)
-		return &m.attempt
 	}
 	earlier := c.history[uint16(i&(chunkLen-1))]
 	for n := range earlier {
 		add(&earlier[n])
 	}
-	if last := add(&r); r.phase() == phaseReused { // such a job is never copied
-		b.live.describeReuse(p, last, b.Job, &r)
+	add(&r)
+	if r.phase() == phaseReused { // such a job is never copied
+		b.live.describeReuse(p, b.Job)
 	}
 	return p
 }

@@ -120,6 +120,13 @@ func (c *chunk) addDeviceUse(k uint16, u deviceUse) {
 	c.use[k] = append(slices.Clip(c.use[k]), u)
 }
 
+// dropDetails undoes copyDetails for the task at position k.
+func (c *chunk) dropDetails(k uint16) {
+	delete(c.history, k)
+	delete(c.use, k)
+	delete(c.checkpoints, k)
+}
+
 // deviceUseOf returns the GPU use of an attempt of the task at position k; nil: it had no GPUs.
 func (c *chunk) deviceUseOf(k, attempt uint16) *deviceUse {
 	for i := range c.use[k] {

@@ -37,6 +37,8 @@ const (
 const (
 	// FormatOrigins adds the origins of reused results.
 	FormatOrigins = 7
+	// FormatReusedDetails adds reused results that keep their earlier attempts and remarks.
+	FormatReusedDetails = 8
 	// FormatProjects adds inputs that are directories.
 	FormatProjects = 7
 	// FormatLimitTally adds the daily use of a limit by user and job.

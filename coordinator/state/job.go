@@ -74,6 +74,8 @@ type Job struct {
 	sequential        bool
 	// shownReasons: retry rules match the reasons that users are shown, too.
 	shownReasons bool
+	// reusesDetails: reused results come with all that copyDetails copies.
+	reusesDetails bool
 	// KeptDone: results were reused although the program may have changed.
 	KeptDone bool
 }
@@ -93,6 +95,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
 		ready: new(sharding.Set), jobProgress: progress,
 		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
+		reusesDetails: op.GetReusesDetails(),
 	}
 	if m := spec.GetMultiNode(); m != nil {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
@@ -345,6 +348,26 @@ func (j *Job) UnsatisfiedDependencies() int {
 		}
 	}
 	return n
+}
+
+// FailedByDependency reports whether a task has failed because of what it depends on or, if task is nil,
+// whether all failed tasks have.
+func (j *Job) FailedByDependency(task *uint64) bool {
+	if task != nil {
+		return j.depFailed.Contains(*task)
+	}
+	return j.failed > 0 && j.depFailed.Len() == j.failed
+}
+
+// BeforeFailedSequence returns the task before the consecutive tasks, i among them, that have failed because
+// of what they depend on. false: there is none.
+func (j *Job) BeforeFailedSequence(i uint64) (uint64, bool) {
+	for r := range j.depFailed.Ranges() {
+		if r.First <= i && i < r.End() {
+			return r.First - 1, r.First > 0
+		}
+	}
+	return 0, false
 }
 
 // dependsOnTasks reports whether the job depends on single tasks of another.
@@ -946,7 +969,7 @@ func (j *Job) AWSStoppedAt() int64 {
 
 // Failures groups the failed tasks by reason and exit code, most first.
 func (j *Job) Failures() []*volleyv1.FailureGroup {
-	list := j.groupByReason(func(r *record) bool { return r.phase() == phaseFailed })
+	list := j.groupByReason(j.reasons, func(r *record) bool { return r.phase() == phaseFailed })
 	for _, u := range append(j.groupByCancelReason(j.cancelled), taskGroup{tasks: j.depFailed, reason: reasonDependency}) {
 		if u.tasks.Empty() {
 			continue
@@ -1008,7 +1031,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
 		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
-		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
+		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
@@ -1028,7 +1051,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()),
-		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(),
+		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(),
 	}
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(),

@@ -402,6 +402,9 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 				j.skipped--
 				*r = record{}
 				c.setOutput(k, nil)
+				if j.reusesDetails {
+					c.dropDetails(k)
+				}
 				continue
 			}
 			r.setPhase(phaseWaiting)

@@ -178,20 +178,36 @@ func (t *jobTable) purgeable(id uint64) bool {
 	return true
 }
 
-// ranAt returns when the task started whose result task i reuses as r, in Unix milliseconds; 0: its
-// job was purged, or it has run again since. r cannot tell: records count from their job's submit,
-// which was later.
-func (t *jobTable) ranAt(j *Job, i uint64, r *record) int64 {
-	made, ok := j.RanBy(i)
-	from := t.byID[made.Job]
-	if !ok || from == nil {
+// ranAt returns when an attempt started of the task whose result task i reuses, in Unix milliseconds; 0: its
+// job was purged, or it has run again since. The records of j cannot tell: they count from their job's
+// submit, which was later.
+func (t *jobTable) ranAt(j *Job, i uint64, attempt uint32) int64 {
+	from, index := t.originOf(j, i)
+	if from == nil {
 		return 0
 	}
-	_, ran := from.recordOf(made.Index)
-	if ran.phase() != phaseSucceeded || ran.attempt != r.attempt || ran.duration != r.duration || ran.worker != r.worker {
-		return 0
+	c, ran := from.recordOf(index)
+	for _, earlier := range c.history[uint16(index&(chunkLen-1))] {
+		if uint32(earlier.attempt) == attempt {
+			ran = earlier
+		}
 	}
 	return from.Created + ran.start()
+}
+
+// originOf returns the task whose result task i reuses. from is nil if its job was purged, or it has run
+// again since.
+func (t *jobTable) originOf(j *Job, i uint64) (from *Job, index uint64) {
+	made, ok := j.RanBy(i)
+	if from = t.byID[made.Job]; !ok || from == nil {
+		return nil, 0
+	}
+	_, r := j.recordOf(i)
+	_, ran := from.recordOf(made.Index)
+	if ran.phase() != phaseSucceeded || ran.attempt != r.attempt || ran.duration != r.duration || ran.worker != r.worker {
+		return nil, 0
+	}
+	return from, made.Index
 }
 
 // freeze returns all jobs, oldest first, for a snapshot. From now on writable copies them.

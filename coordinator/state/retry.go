@@ -25,6 +25,7 @@ const (
 	reasonHandedBack = "Handed back before all ranks had started"
 	reasonStopped    = "Stopped by its worker"
 	reasonReleased   = "Not all ranks were ready in time"
+	reasonReused     = "Done before by job " // and its id
 	reasonUnneeded   = "Not part of the last attempt"
 	// AWS Batch's reason for a container that ran out of memory.
 	reasonDeviceMemory = "OutOfMemoryError: GPU memory"

@@ -205,6 +205,7 @@ func (a args) submit() *journalv1.Submit {
 	}}
 	_, op.Array = a.get("size")
 	op.Tally = a.flag("tally")
+	op.Origins, op.ReusesDetails = a.flag("details"), a.flag("details")
 	a.multiNode(op)
 	a.mapOfSubmit(op)
 	if v, ok := a.get("deps"); ok {

@@ -59,6 +59,10 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		s.jobs()
 	case "tasks":
 		s.tasks(a.num(0), a.some(1))
+	case "remarks":
+		for _, g := range s.st.Job(a.num(0)).Remarks() {
+			fmt.Fprintf(&s.out, "tasks %v: %s\n", g.GetExamples(), g.GetReason())
+		}
 	case "records":
 		s.records(a.num(0))
 	case "leases":

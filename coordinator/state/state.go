@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text"
@@ -736,10 +737,10 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	if r.phase() == phaseRunning {
 		last.Gpu = s.leases.devicesInUse(j, s.workers.byNum[r.worker], i)
 	}
-	if r.phase() == phaseReused {
-		s.describeReuse(p, last, j, &r)
-	}
 	p.Attempts = append(p.Attempts, last)
+	if r.phase() == phaseReused {
+		s.describeReuse(p, j)
+	}
 	if c.output != nil {
 		p.Output = text.Valid(string(c.output[k])) // a worker of an earlier version may have sent any bytes
 	}
@@ -749,13 +750,30 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	return p
 }
 
-// describeReuse adds where the reused result r comes from to a task and to its last attempt.
-func (s *State) describeReuse(p *volleyv1.Child, last *volleyv1.Attempt, j *Job, r *record) {
-	p.ReusedFrom, last.Reason = last.GetReason(), "" // it holds the id of the job that ran it
+// describeReuse adds where a reused result comes from to a task that has its attempts.
+func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
+	last := p.GetAttempts()[len(p.GetAttempts())-1]
+	p.ReusedFrom, last.Reason = splitReusedDetail(last.GetReason())
 	if made, ok := j.RanBy(p.GetIndex()); ok {
-		p.ReusedIndex = &made.Index
+		p.ReusedFrom, p.ReusedIndex = strconv.FormatUint(made.Job, 10), &made.Index
 	}
-	last.StartedAt = s.jobs.ranAt(j, p.GetIndex(), r)
+	for _, a := range p.GetAttempts() {
+		a.StartedAt = s.jobs.ranAt(j, p.GetIndex(), a.GetAttempt())
+	}
+}
+
+// CheckpointOf returns the task under whose name the store has the checkpoints of task i: itself, or the
+// one whose result it reuses. number is that of the last checkpoint that belongs to the result if that task
+// has run again since, and else 0.
+func (s *State) CheckpointOf(j *Job, i uint64) (task TaskRef, number uint64) {
+	made, ok := j.RanBy(i)
+	if !ok || !j.TakenOver(i) {
+		return TaskRef{j.ID, i}, 0
+	}
+	if from := s.jobs.byID[made.Job]; from != nil && from.checkpointOf(made.Index) != j.checkpointOf(i) {
+		number = j.checkpointOf(i).number
+	}
+	return made, number
 }
 
 // Lease by number; nil if it is not current.

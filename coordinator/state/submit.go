@@ -124,7 +124,13 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 		rec.setPhase(phaseReused)
 		why := from.reasons[old.reason]
 		if old.phase() != phaseReused {
-			why = reason{status: "Done before by job " + from.IDString(), detail: from.IDString()}
+			why = reason{status: reasonReused + from.IDString(), detail: from.IDString()}
+		}
+		if j.reusesDetails {
+			copyDetails(j, i, from, o)
+			if remark := from.reasons[old.reason].detail; old.phase() != phaseReused && remark != "" {
+				why.detail += remarkSeparator + remark
+			}
 		}
 		rec.reason = j.internReason(why.status, why.detail)
 		if origins {

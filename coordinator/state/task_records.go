@@ -365,13 +365,26 @@ func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
 	return list
 }
 
-// Remarks groups the succeeded tasks for which a worker gave a reason, by that reason, most first.
+// Remarks groups the succeeded tasks for which a worker gave a reason, by that reason, most first. Those with
+// a reused result count too.
 func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
-	remark := func(r reason) bool { return r.detail != "" }
-	if !slices.ContainsFunc(t.reasons, remark) {
+	remark := func(r reason) reason {
+		if strings.HasPrefix(r.status, reasonReused) {
+			_, r.detail = splitReusedDetail(r.detail)
+			r.status = reasonExited
+		}
+		return r
+	}
+	if !slices.ContainsFunc(t.reasons, func(r reason) bool { return remark(r).detail != "" }) {
 		return nil // most jobs: their tasks need not be walked
 	}
-	list := t.groupByReason(func(r *record) bool { return r.phase() == phaseSucceeded && remark(t.reasons[r.reason]) })
+	remarks := make([]reason, len(t.reasons))
+	for i, r := range t.reasons {
+		remarks[i] = remark(r)
+	}
+	list := t.groupByReason(remarks, func(r *record) bool {
+		return (r.phase() == phaseSucceeded || r.phase() == phaseReused) && remarks[r.reason].detail != ""
+	})
 	sortGroups(list)
 	return list
 }
@@ -379,10 +392,18 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 // groupExamples is how many indexes a group names.
 const groupExamples = 10
 
-// groupByReason groups the tasks whose records want accepts by reason and exit code.
-func (t *taskRecords) groupByReason(want func(*record) bool) []*volleyv1.FailureGroup {
+// groupByReason groups the tasks whose records want accepts by reason and exit code. reasons takes the place of
+// t.reasons, and may have one several times.
+func (t *taskRecords) groupByReason(reasons []reason, want func(*record) bool) []*volleyv1.FailureGroup {
 	type key struct{ reason, exit uint16 }
 	groups := map[key]*volleyv1.FailureGroup{}
+	first, firstOf := make([]uint16, len(reasons)), map[reason]uint16{}
+	for i, r := range reasons {
+		if _, seen := firstOf[r]; !seen {
+			firstOf[r] = uint16(i)
+		}
+		first[i] = firstOf[r]
+	}
 	for _, base := range slices.Sorted(maps.Keys(t.chunks)) {
 		c := t.chunks[base]
 		for k := range c.recs {
@@ -390,14 +411,14 @@ func (t *taskRecords) groupByReason(want func(*record) bool) []*volleyv1.Failure
 			if !want(r) {
 				continue
 			}
-			g := groups[key{r.reason, r.exit}]
+			g := groups[key{first[r.reason], r.exit}]
 			if g == nil {
-				g = &volleyv1.FailureGroup{StatusReason: t.reasons[r.reason].status, Reason: t.reasons[r.reason].detail}
+				g = &volleyv1.FailureGroup{StatusReason: reasons[r.reason].status, Reason: reasons[r.reason].detail}
 				if r.exit != noExit {
 					code := int32(r.exit)
 					g.ExitCode = &code
 				}
-				groups[key{r.reason, r.exit}] = g
+				groups[key{first[r.reason], r.exit}] = g
 			}
 			g.Count++
 			if len(g.Examples) < groupExamples {

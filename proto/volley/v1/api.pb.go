@@ -985,8 +985,10 @@ type DescribeJobsRequest struct {
 	// With `brief`: explain the jobs of which a waiting task, or the whole, was
 	// asked for while it waits.
 	WithExplanations bool `protobuf:"varint,4,opt,name=with_explanations,json=withExplanations,proto3" json:"with_explanations,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Include JobDetail.reused. Not with `brief`.
+	WithReused    bool `protobuf:"varint,5,opt,name=with_reused,json=withReused,proto3" json:"with_reused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeJobsRequest) Reset() {
@@ -1043,6 +1045,13 @@ func (x *DescribeJobsRequest) GetBrief() bool {
 func (x *DescribeJobsRequest) GetWithExplanations() bool {
 	if x != nil {
 		return x.WithExplanations
+	}
+	return false
+}
+
+func (x *DescribeJobsRequest) GetWithReused() bool {
+	if x != nil {
+		return x.WithReused
 	}
 	return false
 }
@@ -1119,7 +1128,9 @@ type JobDetail struct {
 	// Ids resolved at submit.
 	DependsOn []*Dependency `protobuf:"bytes,4,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	// Not set: there is little to gain, or too little was measured.
-	SpotAdvice    *SpotAdvice `protobuf:"bytes,20,opt,name=spot_advice,json=spotAdvice,proto3" json:"spot_advice,omitempty"`
+	SpotAdvice *SpotAdvice `protobuf:"bytes,20,opt,name=spot_advice,json=spotAdvice,proto3" json:"spot_advice,omitempty"`
+	// With `with_reused`: which tasks have reused a result, ascending.
+	Reused        []*ReusedTasks `protobuf:"bytes,21,rep,name=reused,proto3" json:"reused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1189,6 +1200,86 @@ func (x *JobDetail) GetSpotAdvice() *SpotAdvice {
 	return nil
 }
 
+func (x *JobDetail) GetReused() []*ReusedTasks {
+	if x != nil {
+		return x.Reused
+	}
+	return nil
+}
+
+// Consecutive tasks whose results come from consecutive tasks of another job.
+// Their output, files and checkpoints are stored under that job's number, also
+// after it was deleted.
+type ReusedTasks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first index, and how many tasks.
+	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The job that ran them, and its task that corresponds to `first`.
+	FromJobId     string `protobuf:"bytes,3,opt,name=from_job_id,json=fromJobId,proto3" json:"from_job_id,omitempty"`
+	FromFirst     uint64 `protobuf:"varint,4,opt,name=from_first,json=fromFirst,proto3" json:"from_first,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReusedTasks) Reset() {
+	*x = ReusedTasks{}
+	mi := &file_volley_v1_api_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReusedTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReusedTasks) ProtoMessage() {}
+
+func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReusedTasks.ProtoReflect.Descriptor instead.
+func (*ReusedTasks) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReusedTasks) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ReusedTasks) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ReusedTasks) GetFromJobId() string {
+	if x != nil {
+		return x.FromJobId
+	}
+	return ""
+}
+
+func (x *ReusedTasks) GetFromFirst() uint64 {
+	if x != nil {
+		return x.FromFirst
+	}
+	return 0
+}
+
 // SpotAdvice says how a job could lose less work to preempted Spot machines.
 type SpotAdvice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1211,7 +1302,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1314,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1327,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1329,7 +1420,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1432,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1445,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1487,7 +1578,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1590,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1603,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1541,7 +1632,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1644,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1657,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -1607,7 +1698,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1710,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1723,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -1660,7 +1751,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1763,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1776,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -1711,7 +1802,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1814,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1827,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -1757,7 +1848,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1860,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1873,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -1807,7 +1898,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1910,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1923,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 type TerminateJobRequest struct {
@@ -1845,7 +1936,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1948,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1961,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -1895,7 +1986,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1998,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2011,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 type RerunJobRequest struct {
@@ -1934,7 +2025,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2037,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2050,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -1985,7 +2076,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2088,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2101,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2030,7 +2121,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2042,7 +2133,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2055,7 +2146,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2073,7 +2164,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2176,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2189,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 type ReadLogsRequest struct {
@@ -2126,7 +2217,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2229,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2242,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -2220,7 +2311,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2323,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2336,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -2298,7 +2389,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2401,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2414,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -2380,7 +2471,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2483,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2496,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -2433,7 +2524,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2536,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2549,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -2489,7 +2580,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2592,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2605,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -2566,7 +2657,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2669,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2682,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2650,14 +2741,16 @@ type ReadJobLogsRequest struct {
 	// Only this many bytes from the end of each stream; 0: all.
 	TailBytes int64 `protobuf:"varint,5,opt,name=tail_bytes,json=tailBytes,proto3" json:"tail_bytes,omitempty"`
 	// Tasks before this one are left out.
-	FirstIndex    uint64 `protobuf:"varint,6,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	FirstIndex uint64 `protobuf:"varint,6,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Tasks from this one on are left out; 0: none are.
+	EndIndex      uint64 `protobuf:"varint,7,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2762,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2775,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -2727,6 +2820,13 @@ func (x *ReadJobLogsRequest) GetFirstIndex() uint64 {
 	return 0
 }
 
+func (x *ReadJobLogsRequest) GetEndIndex() uint64 {
+	if x != nil {
+		return x.EndIndex
+	}
+	return 0
+}
+
 type ReadJobLogsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Logs          []*TaskLog             `protobuf:"bytes,1,rep,name=logs,proto3" json:"logs,omitempty"`
@@ -2736,7 +2836,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2848,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2861,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -2789,7 +2889,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2901,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2914,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -2881,7 +2981,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +2993,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3006,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -2963,7 +3063,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3075,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3088,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -3016,7 +3116,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3128,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3141,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3083,7 +3183,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3195,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3208,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -3181,7 +3281,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3293,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3306,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3252,7 +3352,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3364,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3377,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 type ListNodesResponse struct {
@@ -3292,7 +3392,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3404,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3417,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3389,7 +3489,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3501,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3514,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Node) GetId() string {
@@ -3635,7 +3735,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3747,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3760,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3710,7 +3810,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3822,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3835,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3790,7 +3890,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +3902,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +3915,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -3835,7 +3935,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +3947,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +3960,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -3897,7 +3997,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4009,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4022,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -4066,7 +4166,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4178,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4191,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4184,7 +4284,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4196,7 +4296,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4209,7 +4309,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4237,7 +4337,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4249,7 +4349,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4262,7 +4362,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4314,7 +4414,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4326,7 +4426,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4339,7 +4439,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4469,7 +4569,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4481,7 +4581,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4494,7 +4594,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4561,7 +4661,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4573,7 +4673,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4586,7 +4686,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4702,7 +4802,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4814,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4827,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 type GetServerInfoResponse struct {
@@ -4763,7 +4863,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4875,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4888,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4901,7 +5001,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5013,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5026,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -4989,7 +5089,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5101,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5114,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -5062,7 +5162,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5074,7 +5174,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5087,7 +5187,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5106,7 +5206,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5118,7 +5218,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +5231,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5152,7 +5252,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5264,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5277,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5202,7 +5302,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5314,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5327,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 type GetBlobRequest struct {
@@ -5239,7 +5339,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5251,7 +5351,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5264,7 +5364,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5283,7 +5383,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5295,7 +5395,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5308,7 +5408,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5370,19 +5470,21 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x1f\n" +
 	"\vin_progress\x18\x06 \x01(\x04R\n" +
-	"inProgress\"\x8e\x01\n" +
+	"inProgress\"\xaf\x01\n" +
 	"\x13DescribeJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
 	"\twith_spec\x18\x02 \x01(\bR\bwithSpec\x12\x14\n" +
 	"\x05brief\x18\x03 \x01(\bR\x05brief\x12+\n" +
-	"\x11with_explanations\x18\x04 \x01(\bR\x10withExplanations\"\x95\x02\n" +
+	"\x11with_explanations\x18\x04 \x01(\bR\x10withExplanations\x12\x1f\n" +
+	"\vwith_reused\x18\x05 \x01(\bR\n" +
+	"withReused\"\x95\x02\n" +
 	"\x14DescribeJobsResponse\x12(\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x14.volley.v1.JobDetailR\x04jobs\x12\x1c\n" +
 	"\tpositions\x18\x02 \x03(\rR\tpositions\x12U\n" +
 	"\fexplanations\x18\x03 \x03(\v21.volley.v1.DescribeJobsResponse.ExplanationsEntryR\fexplanations\x1a^\n" +
 	"\x11ExplanationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
-	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xeb\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\x9b\x02\n" +
 	"\tJobDetail\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12&\n" +
 	"\x05child\x18\x02 \x01(\v2\x10.volley.v1.ChildR\x05child\x12&\n" +
@@ -5390,7 +5492,14 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"depends_on\x18\x04 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x126\n" +
 	"\vspot_advice\x18\x14 \x01(\v2\x15.volley.v1.SpotAdviceR\n" +
-	"spotAdvice\"\xda\x01\n" +
+	"spotAdvice\x12.\n" +
+	"\x06reused\x18\x15 \x03(\v2\x16.volley.v1.ReusedTasksR\x06reused\"x\n" +
+	"\vReusedTasks\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x1e\n" +
+	"\vfrom_job_id\x18\x03 \x01(\tR\tfromJobId\x12\x1d\n" +
+	"\n" +
+	"from_first\x18\x04 \x01(\x04R\tfromFirst\"\xda\x01\n" +
 	"\n" +
 	"SpotAdvice\x12$\n" +
 	"\x0etaken_per_hour\x18\x01 \x01(\x01R\ftakenPerHour\x12\x14\n" +
@@ -5497,7 +5606,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\rR\aattempt\x12\x1a\n" +
 	"\bposition\x18\x05 \x01(\x03R\bposition\x12/\n" +
-	"\aexcerpt\x18\x06 \x01(\v2\x15.volley.v1.LogExcerptR\aexcerpt\"\xe2\x01\n" +
+	"\aexcerpt\x18\x06 \x01(\v2\x15.volley.v1.LogExcerptR\aexcerpt\"\xff\x01\n" +
 	"\x12ReadJobLogsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x18\n" +
@@ -5506,7 +5615,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"tail_bytes\x18\x05 \x01(\x03R\ttailBytes\x12\x1f\n" +
 	"\vfirst_index\x18\x06 \x01(\x04R\n" +
-	"firstIndex\"=\n" +
+	"firstIndex\x12\x1b\n" +
+	"\tend_index\x18\a \x01(\x04R\bendIndex\"=\n" +
 	"\x13ReadJobLogsResponse\x12&\n" +
 	"\x04logs\x18\x01 \x03(\v2\x12.volley.v1.TaskLogR\x04logs\"\xb0\x01\n" +
 	"\aTaskLog\x12\x14\n" +
@@ -5835,7 +5945,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5853,185 +5963,187 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*DescribeJobsRequest)(nil),      // 13: volley.v1.DescribeJobsRequest
 	(*DescribeJobsResponse)(nil),     // 14: volley.v1.DescribeJobsResponse
 	(*JobDetail)(nil),                // 15: volley.v1.JobDetail
-	(*SpotAdvice)(nil),               // 16: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 17: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 18: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 19: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 20: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 21: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 22: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 23: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 24: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 25: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 26: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 27: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 28: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 29: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 30: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 31: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 32: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 33: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 34: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 35: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 36: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 37: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 38: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 39: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 40: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 41: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 42: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 43: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 44: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 45: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 46: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 47: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 48: volley.v1.Node
-	(*DiskShortage)(nil),             // 49: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 50: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 51: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 52: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 53: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 54: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 55: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 56: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 57: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 58: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 59: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 60: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 61: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 62: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 63: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 64: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 65: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 66: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 67: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 68: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 69: volley.v1.GetBlobResponse
-	nil,                              // 70: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 71: volley.v1.JobSpec
-	(*Job)(nil),                      // 72: volley.v1.Job
-	(*Child)(nil),                    // 73: volley.v1.Child
-	(*Dependency)(nil),               // 74: volley.v1.Dependency
-	(JobState)(0),                    // 75: volley.v1.JobState
-	(*Label)(nil),                    // 76: volley.v1.Label
-	(*Turn)(nil),                     // 77: volley.v1.Turn
-	(BlockCause)(0),                  // 78: volley.v1.BlockCause
-	(*Resources)(nil),                // 79: volley.v1.Resources
-	(*ImageSupport)(nil),             // 80: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 81: volley.v1.Saving
+	(*ReusedTasks)(nil),              // 16: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 17: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 18: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 19: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 20: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 21: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 22: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 23: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 24: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 25: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 26: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 27: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 28: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 29: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 30: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 31: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 32: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 33: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 34: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 35: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 36: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 37: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 38: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 39: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 40: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 41: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 42: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 43: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 44: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 45: volley.v1.ExplainJobResponse
+	(*FailureGroup)(nil),             // 46: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 47: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 48: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 49: volley.v1.Node
+	(*DiskShortage)(nil),             // 50: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 51: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 52: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 53: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 54: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 55: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 56: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 57: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 58: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 59: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 60: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 61: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 62: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 63: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 64: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 65: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 66: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 67: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 68: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 69: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 70: volley.v1.GetBlobResponse
+	nil,                              // 71: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 72: volley.v1.JobSpec
+	(*Job)(nil),                      // 73: volley.v1.Job
+	(*Child)(nil),                    // 74: volley.v1.Child
+	(*Dependency)(nil),               // 75: volley.v1.Dependency
+	(JobState)(0),                    // 76: volley.v1.JobState
+	(*Label)(nil),                    // 77: volley.v1.Label
+	(*Turn)(nil),                     // 78: volley.v1.Turn
+	(BlockCause)(0),                  // 79: volley.v1.BlockCause
+	(*Resources)(nil),                // 80: volley.v1.Resources
+	(*ImageSupport)(nil),             // 81: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 82: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	71, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	72, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	71, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	72, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	73, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	72, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	12, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	11, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	15, // 5: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	70, // 6: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	72, // 7: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	73, // 8: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	71, // 9: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	74, // 10: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	16, // 11: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	75, // 12: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	76, // 13: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 14: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	72, // 15: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	75, // 16: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	73, // 17: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	72, // 18: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 19: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	36, // 20: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	32, // 21: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	1,  // 22: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	34, // 23: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	35, // 24: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	35, // 25: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	35, // 26: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,  // 27: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 28: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	33, // 29: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	75, // 30: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 31: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	40, // 32: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 33: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	75, // 34: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 35: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	73, // 36: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	75, // 37: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 38: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	45, // 39: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	45, // 40: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	77, // 41: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	78, // 42: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	48, // 43: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	48, // 44: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 45: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	79, // 46: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	79, // 47: volley.v1.Node.used:type_name -> volley.v1.Resources
-	76, // 48: volley.v1.Node.labels:type_name -> volley.v1.Label
-	59, // 49: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	50, // 50: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	49, // 51: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	80, // 52: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	53, // 53: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 54: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	54, // 55: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	58, // 56: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	57, // 57: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	79, // 58: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	81, // 59: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 60: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	62, // 61: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	63, // 62: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	44, // 63: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 64: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	13, // 65: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	17, // 66: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	19, // 67: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	21, // 68: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	23, // 69: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	25, // 70: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	27, // 71: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	29, // 72: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	31, // 73: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	38, // 74: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	41, // 75: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	43, // 76: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 77: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	46, // 78: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	51, // 79: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	55, // 80: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	60, // 81: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	64, // 82: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	66, // 83: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	68, // 84: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 85: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	14, // 86: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	18, // 87: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	20, // 88: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	22, // 89: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	24, // 90: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	26, // 91: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	28, // 92: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	30, // 93: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	37, // 94: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	39, // 95: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	42, // 96: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	44, // 97: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 98: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	47, // 99: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	52, // 100: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	56, // 101: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	61, // 102: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	65, // 103: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	67, // 104: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	69, // 105: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	85, // [85:106] is the sub-list for method output_type
-	64, // [64:85] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	71, // 6: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	73, // 7: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	74, // 8: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	72, // 9: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	75, // 10: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	17, // 11: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	16, // 12: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	76, // 13: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	77, // 14: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,  // 15: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	73, // 16: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	76, // 17: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	74, // 18: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	73, // 19: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,  // 20: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	37, // 21: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	33, // 22: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	1,  // 23: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	35, // 24: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	36, // 25: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	36, // 26: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	36, // 27: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,  // 28: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 29: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	34, // 30: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	76, // 31: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 32: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	41, // 33: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 34: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	76, // 35: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 36: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	74, // 37: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	76, // 38: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 39: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	46, // 40: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	46, // 41: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	78, // 42: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	79, // 43: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	49, // 44: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	49, // 45: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 46: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	80, // 47: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	80, // 48: volley.v1.Node.used:type_name -> volley.v1.Resources
+	77, // 49: volley.v1.Node.labels:type_name -> volley.v1.Label
+	60, // 50: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	51, // 51: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	50, // 52: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	81, // 53: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	54, // 54: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 55: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	55, // 56: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	59, // 57: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	58, // 58: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	80, // 59: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	82, // 60: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 61: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	63, // 62: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	64, // 63: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	45, // 64: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 65: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	13, // 66: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	18, // 67: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	20, // 68: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	22, // 69: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	24, // 70: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	26, // 71: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	28, // 72: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	30, // 73: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	32, // 74: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	39, // 75: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	42, // 76: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	44, // 77: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 78: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	47, // 79: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	52, // 80: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	56, // 81: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	61, // 82: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	65, // 83: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	67, // 84: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	69, // 85: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 86: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	14, // 87: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	19, // 88: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	21, // 89: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	23, // 90: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	25, // 91: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	27, // 92: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	29, // 93: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	31, // 94: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	38, // 95: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	40, // 96: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	43, // 97: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	45, // 98: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 99: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	48, // 100: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	53, // 101: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	57, // 102: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	62, // 103: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	66, // 104: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	68, // 105: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	70, // 106: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	86, // [86:107] is the sub-list for method output_type
+	65, // [65:86] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6043,17 +6155,17 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
-	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[43].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[39].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[48].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1112,6 +1112,10 @@ type Submit struct {
 	// texts. Not set for older jobs, whose journals must replay to the same
 	// state.
 	ShownReasons bool `protobuf:"varint,10,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
+	// A reused result comes with its earlier attempts, its worker's remark, its
+	// use of GPUs and the number of its checkpoint. Not set for older jobs, whose
+	// journals must replay to the same state.
+	ReusesDetails bool `protobuf:"varint,20,opt,name=reuses_details,json=reusesDetails,proto3" json:"reuses_details,omitempty"`
 	// Its reused results may come from another program. They count as done only
 	// for a later submit with keep_done.
 	KeptDone bool `protobuf:"varint,11,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
@@ -1220,6 +1224,13 @@ func (x *Submit) GetOrigins() bool {
 func (x *Submit) GetShownReasons() bool {
 	if x != nil {
 		return x.ShownReasons
+	}
+	return false
+}
+
+func (x *Submit) GetReusesDetails() bool {
+	if x != nil {
+		return x.ReusesDetails
 	}
 	return false
 }
@@ -4591,8 +4602,9 @@ type SnapshotJob struct {
 	// this job, the count, the job that ran them, and the first index there.
 	Taken []uint64 `protobuf:"varint,45,rep,packed,name=taken,proto3" json:"taken,omitempty"`
 	// From Submit.
-	ShownReasons bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
-	KeptDone     bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	ShownReasons  bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
+	ReusesDetails bool `protobuf:"varint,60,opt,name=reuses_details,json=reusesDetails,proto3" json:"reuses_details,omitempty"`
+	KeptDone      bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	// Of a map with Map.data.
 	Records *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
 	// Cancel.user of the Cancel of the whole job that gave it its reason.
@@ -4933,6 +4945,13 @@ func (x *SnapshotJob) GetTaken() []uint64 {
 func (x *SnapshotJob) GetShownReasons() bool {
 	if x != nil {
 		return x.ShownReasons
+	}
+	return false
+}
+
+func (x *SnapshotJob) GetReusesDetails() bool {
+	if x != nil {
+		return x.ReusesDetails
 	}
 	return false
 }
@@ -6029,7 +6048,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xf4\x03\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa1\x04\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6042,7 +6061,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05tally\x18\b \x01(\bR\x05tally\x12\x1e\n" +
 	"\aorigins\x18\t \x01(\bB\x04\x80\xd3\x18\aR\aorigins\x12)\n" +
 	"\rshown_reasons\x18\n" +
-	" \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12!\n" +
+	" \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
+	"\x0ereuses_details\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12@\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
 	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\"n\n" +
@@ -6299,7 +6319,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xd1\f\n" +
+	"\f_deadline_ms\"\xfe\f\n" +
 	"\vSnapshotJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
@@ -6352,7 +6372,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"timedSaves\x12\x1b\n" +
 	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12\x1a\n" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
-	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12!\n" +
+	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
+	"\x0ereuses_details\x18< \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12B\n" +
 	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\x12'\n" +
 	"\fcancelled_by\x181 \x01(\tB\x04\x80\xd3\x18\aR\vcancelledBy\x12\"\n" +

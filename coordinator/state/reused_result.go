@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// remarkSeparator follows the id of the job that ran a reused result, in the detail of its reason, if the
+// worker had a remark on it.
+const remarkSeparator = "; "
+
+// splitReusedDetail returns the two parts of the detail of a reused result. In a job with more than
+// maxReasons reasons, job may be empty.
+func splitReusedDetail(detail string) (job, remark string) {
+	job, remark, _ = strings.Cut(detail, remarkSeparator)
+	if _, err := strconv.ParseUint(job, 10, 64); err != nil {
+		return "", detail
+	}
+	return job, remark
+}
+
+// copyDetails gives task i of j what task index of from has beside its last attempt and its output: its
+// earlier attempts, their use of GPUs, and its newest checkpoint.
+func copyDetails(j *Job, i uint64, from *Job, index uint64) {
+	src, _ := from.recordOf(index)
+	if src == nil {
+		return // a rank that no attempt has needed
+	}
+	at := uint16(index & (chunkLen - 1))
+	c, k, _ := j.writableRecord(i)
+	if earlier := slices.Clone(src.history[at]); len(earlier) > 0 {
+		for n := range earlier {
+			why := from.reasons[earlier[n].reason]
+			earlier[n].reason = j.internReason(why.status, why.detail)
+			earlier[n].setStart(0) // see jobTable.ranAt
+		}
+		if c.history == nil {
+			c.history = map[uint16][]record{}
+		}
+		c.history[k] = earlier
+	}
+	for _, u := range src.use[at] {
+		c.addDeviceUse(k, u)
+	}
+	if v, ok := src.checkpoints[at]; ok {
+		if c.checkpoints == nil {
+			c.checkpoints = map[uint16]checkpoint{}
+		}
+		c.checkpoints[k] = v
+	}
+}
+
+// ReusedTasks lists the tasks of a job that reuse a result, with the tasks that ran them.
+func ReusedTasks(j *Job) (list []*volleyv1.ReusedTasks) {
+	if j.skipped == 0 {
+		return nil // the origins outlast a rerun of all tasks
+	}
+	for _, r := range j.origins {
+		list = append(list, &volleyv1.ReusedTasks{First: r.first, Count: r.count, FromJobId: strconv.FormatUint(r.job, 10), FromFirst: r.from})
+	}
+	return list
+}
