@@ -208,9 +208,29 @@ func TestForgottenWhileAway(t *testing.T) {
 			t.Errorf("job %d: %v; is it needed: %v", job, err, want)
 		}
 	}
+	keep.Keep(1) // this cluster has a job of that number too
+	keep.AskSoon()
+	s.await("question about it", func(m *volleyv1.ConnectRequest) bool { return slices.Equal(m.GetLeftJobs().GetJobs(), []uint64{1, 2}) })
 	keep.SetCluster("another")
 	if b, err := os.ReadFile(filepath.Join(dir, "origin.json")); err != nil || string(b) != `{"cluster":"another","others":[1,2]}` {
 		t.Errorf("after a session with another cluster: %s, %v", b, err)
+	}
+}
+
+// TestFilesOfPurgedJobWaitForTheAnswer: another job may reuse the results of one that the coordinator has
+// purged, so its files stay however long the worker is away.
+func TestFilesOfPurgedJobWaitForTheAnswer(t *testing.T) {
+	t.Parallel()
+	x := newSite(t, 1)
+	x.run(&volleyv1.JobSpec{Run: "touch file"}, 1)
+	x.s.send(&volleyv1.ConnectResponse{ForgetJobs: []uint64{1}})
+	x.s.send(&volleyv1.ConnectResponse{UnneededJobs: &volleyv1.JobList{Jobs: []uint64{2}}})
+	eventually(t, "the answer is taken", func() bool {
+		b, _ := os.ReadFile(filepath.Join(x.dir, "forgotten.json"))
+		return strings.Contains(string(b), `"number":2`)
+	})
+	if removed := x.r.agent.procs.Cleaner.RemoveForgotten(time.Now().Add(time.Hour)); !slices.Equal(removed, []uint64{2}) || len(x.workDirs()) != 1 {
+		t.Errorf("%v are removed, and %v is left", removed, x.workDirs())
 	}
 }
 

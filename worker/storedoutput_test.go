@@ -102,7 +102,7 @@ func TestStoredOutputOfForgottenJobs(t *testing.T) {
 	x.run(&volleyv1.JobSpec{Name: "talks", Run: "echo hello"}, 3)
 	poll(t, "output in the store", func() bool { return len(packsOf(t, store, x)) > 0 })
 	p := x.r.agent.procs
-	x.s.send(&volleyv1.ConnectResponse{ForgetJobs: []uint64{1}})
+	x.s.send(&volleyv1.ConnectResponse{UnneededJobs: &volleyv1.JobList{Jobs: []uint64{1}}})
 	awaitFile(t, filepath.Join(x.dir, "forgotten.json"))
 	p.Archiver.RemoveJobs(t.Context(), []uint64{2}) // of which there is none
 	if len(packsOf(t, store, x)) == 0 {

@@ -458,7 +458,6 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 				p.specs.remove(j.Number)
 			}
 			p.fused.forget(j.Number)
-			p.Cleaner.Forget(j.Number, j.ID)
 		}
 	})
 }

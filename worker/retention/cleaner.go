@@ -51,7 +51,7 @@ type Config struct {
 	// if one comes, goes to SetUnneeded.
 	Ask func(jobs []uint64)
 	// Unneeded, if set, is called in place of Ask. The files of the jobs that it returns are
-	// removed at once.
+	// removed at once, and no others.
 	Unneeded func(jobs []uint64) []uint64
 	// Removed is called with the jobs whose files Run or RemoveNow has removed.
 	Removed func(ctx context.Context, jobs []uint64)
@@ -116,14 +116,14 @@ func (c *Cleaner) Run(ctx context.Context) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 	for {
+		before := time.Now().Add(-c.cfg.KeepFor)
 		if c.cfg.Unneeded == nil {
 			c.ask()
+			if removed := c.RemoveForgotten(before); len(removed) > 0 {
+				c.cfg.Removed(ctx, removed)
+			}
 		} else if jobs := c.cfg.Unneeded(jobsWithFiles(c.cfg.Output, c.cfg.Work)); len(jobs) > 0 {
 			c.RemoveNow(ctx, jobs)
-		}
-		before := time.Now().Add(-c.cfg.KeepFor)
-		if removed := c.RemoveForgotten(before); len(removed) > 0 {
-			c.cfg.Removed(ctx, removed)
 		}
 		if err := c.cfg.Inputs.Sweep(before); err != nil {
 			c.cfg.Logger.Warn("cannot remove old input files", "error", err)
@@ -199,7 +199,8 @@ func (c *Cleaner) SetUnneeded(unneeded []uint64) {
 	c.Flush()
 }
 
-// Forget records that the coordinator has forgotten a job. KeepFor counts from the first call.
+// Forget records that the coordinator has forgotten a job, and that no other reuses its results.
+// KeepFor counts from the first call.
 func (c *Cleaner) Forget(number uint64, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,9 +210,15 @@ func (c *Cleaner) Forget(number uint64, id string) {
 	}
 }
 
-// Keep undoes Forget.
+// Keep records that a job of this cluster has files here. It undoes Forget.
 func (c *Cleaner) Keep(number uint64) {
 	c.mu.Lock()
+	if i, found := slices.BinarySearch(c.origin.Others, number); found {
+		c.origin.Others = slices.Delete(c.origin.Others, i, i+1)
+		if err := c.writeJSON(originName, c.origin); err != nil {
+			c.cfg.Logger.Warn("cannot record that a job is of this cluster; its files may never be removed", "job", number, "error", err)
+		}
+	}
 	_, known := c.forgotten[number]
 	c.removeFromList(number)
 	c.mu.Unlock()
