@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"maps"
 	"math"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +21,6 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
-	"github.com/volley-batch/volley/worker/saver"
 )
 
 func newCheckpointCommand(a *app) *cobra.Command {
@@ -41,8 +38,8 @@ checkpoint. These commands manage the checkpoints in the store.`,
 
 // checkpointSet is the checkpoint histories of a job's tasks in the store, by task index.
 type checkpointSet struct {
-	repo      *checkpoint.Repo
-	histories map[uint64]string
+	repo      *clusterCheckpoints
+	histories map[uint64]taskHistory
 	job       *volleyv1.Job
 	// folder is the directory of the selected rank: all ranks of a multi-node job share one
 	// history.
@@ -59,31 +56,8 @@ func (l *checkpointSet) taskRef(index uint64) string {
 	return l.job.GetId()
 }
 
-// clusterCheckpoints are the checkpoints of a cluster.
-type clusterCheckpoints struct {
-	*checkpoint.Repo
-	cluster string
-}
-
-func openCheckpoints(ctx context.Context, a *app, s *session, store string) (*clusterCheckpoints, error) {
-	info, err := s.ServerInfo(ctx)
-	if err != nil {
-		return nil, err
-	}
-	objects, err := openSessionStore(ctx, a, s, store)
-	if err != nil {
-		return nil, err
-	}
-	return &clusterCheckpoints{checkpoint.NewRepo(objects), info.GetClusterId()}, nil
-}
-
-// jobHistories yields the history names of a job's tasks.
-func (c *clusterCheckpoints) jobHistories(ctx context.Context, job string) iter.Seq2[string, error] {
-	return c.Histories(ctx, strings.TrimSuffix(saver.HistoryName(c.cluster, job, 0), "0"))
-}
-
 // withCheckpoints finds the checkpoints of a job, or of one of its tasks.
-func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*checkpointSet) error) error {
+func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*session, *checkpointSet) error) error {
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
@@ -100,35 +74,52 @@ func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*c
 		if err != nil {
 			return err
 		}
-		l := &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: d.Job, recorded: d.GetChild().GetSaved().GetNumber()}
+		l := &checkpointSet{repo: saved, job: d.Job, recorded: d.GetChild().GetSaved().GetNumber()}
 		if ref.Rank {
-			ref.Index, l.folder = 0, checkpoint.RankFolder(ref.Index)
+			l.folder = checkpoint.RankFolder(ref.Index)
 		}
-		if ref.Child {
-			l.histories[ref.Index] = saver.HistoryName(saved.cluster, d.Job.GetId(), ref.Index)
-			return do(l)
-		}
-		for line, err := range saved.jobHistories(ctx, d.Job.GetId()) {
-			if err != nil {
+		switch h := historyOf(d.Job.GetId(), d.GetChild()); {
+		case ref.Rank:
+			h.index = 0
+			l.histories = map[uint64]taskHistory{0: h}
+		case ref.Child:
+			l.histories = map[uint64]taskHistory{ref.Index: h}
+		default:
+			if l.histories, err = saved.historiesOf(ctx, s, d.Job); err != nil {
 				return err
 			}
-			if index, err := strconv.ParseUint(path.Base(line), 10, 64); err == nil {
-				l.histories[index] = line
-			}
 		}
-		return do(l)
+		return do(s, l)
 	})
 }
 
-// singleTask returns the history name of the selected task. It fails for a whole array.
-func (l *checkpointSet) singleTask(command string) (string, error) {
+// singleTask returns the history of the selected task. It fails for a whole array.
+func (l *checkpointSet) singleTask(command string) (taskHistory, error) {
 	if l.job.GetArray() && len(l.histories) != 1 {
-		return "", usagef("job %s is an array: name a task, as in `volley checkpoint %s %s:0`", l.job.GetId(), command, l.job.GetId())
+		return taskHistory{}, usagef("job %s is an array: name a task, as in `volley checkpoint %s %s:0`", l.job.GetId(), command, l.job.GetId())
 	}
-	for _, name := range l.histories {
-		return name, nil
+	for _, h := range l.histories {
+		return h, nil
 	}
-	return "", &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has no checkpoints", l.job.GetId()) + l.wrongStoreHint(0)}
+	return taskHistory{}, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has no checkpoints", l.job.GetId()) + l.wrongStoreHint(0)}
+}
+
+// resolveNumber returns the number of a checkpoint of a task; 0 stands for its newest. The history of a
+// reused result may have newer ones, which are not its own.
+func (l *checkpointSet) resolveNumber(ctx context.Context, h taskHistory, number uint64) (uint64, error) {
+	if h.last == 0 {
+		return number, nil
+	}
+	commits, err := l.repo.commitsOf(ctx, h)
+	if err != nil {
+		return 0, err
+	}
+	for _, c := range slices.Backward(commits) {
+		if number == 0 || c.GetNumber() == number {
+			return c.GetNumber(), nil
+		}
+	}
+	return 0, l.notFoundError(checkpoint.ErrNoCheckpoint, cmp.Or(number, h.last))
 }
 
 // wrongStoreHint warns that this may be the wrong store if the coordinator knows a later
@@ -156,7 +147,7 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 			if len(args) == 0 {
 				return listAllCheckpoints(cmd.Context(), a, *store, format)
 			}
-			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(_ *session, l *checkpointSet) error {
 				rows, err := l.listAll(cmd.Context())
 				if err != nil {
 					return err
@@ -177,7 +168,7 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 	return c
 }
 
-// listAllCheckpoints lists the checkpoints of all jobs that are not hidden. Those of deleted jobs are for
+// listAllCheckpoints lists the checkpoints of all jobs that are not hidden. Those that no job shows any more are for
 // operators, since nobody knows whose they were.
 func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
@@ -189,37 +180,47 @@ func listAllCheckpoints(ctx context.Context, a *app, store string, format render
 		if err != nil {
 			return err
 		}
-		arrays, hidden := map[string]bool{}, map[string]bool{}
-		for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{}) {
-			if err != nil {
-				return err
-			}
-			arrays[j.GetId()], hidden[j.GetId()] = j.GetArray(), j.GetHidden()
+		tasks, err := saved.tasksOf(ctx, "")
+		if err != nil {
+			return err
 		}
-		prefix := saved.cluster + "/"
-		jobs := map[uint64]*checkpointSet{}
-		for line, err := range saved.Histories(ctx, prefix) {
-			if err != nil {
-				return err
+		users, err := findResultUsers(ctx, s)
+		if err != nil {
+			return err
+		}
+		jobs := map[string]*checkpointSet{}
+		setOf := func(id string) *checkpointSet {
+			if jobs[id] == nil {
+				jobs[id] = &checkpointSet{repo: saved, histories: map[uint64]taskHistory{}, job: cmp.Or(users.jobs[id], &volleyv1.Job{Id: id})}
 			}
-			id, text, _ := strings.Cut(strings.TrimPrefix(line, prefix), "/")
-			job, err := strconv.ParseUint(id, 10, 64)
-			index, ierr := strconv.ParseUint(text, 10, 64)
-			if err != nil || ierr != nil {
-				continue // not a task's history
-			}
-			if isHidden, exists := hidden[id]; isHidden || !exists && me != nil && !isOperator(me) {
+			return jobs[id]
+		}
+		for _, task := range tasks {
+			if users.jobs[task.job] == nil && (users.isShown(task, nil) || me != nil && !isOperator(me)) {
 				continue
 			}
-			if jobs[job] == nil {
-				jobs[job] = &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: &volleyv1.Job{Id: id, Array: arrays[id]}}
+			l := setOf(task.job)
+			l.histories[task.index], l.job.Array = taskHistory{storedTask: task}, l.job.GetArray() || task.index > 0
+		}
+		hasHistories := map[string]bool{}
+		for _, task := range tasks {
+			hasHistories[task.job] = true
+		}
+		for id, origins := range users.origins {
+			if !users.jobs[id].GetHidden() && slices.ContainsFunc(origins, func(origin string) bool { return hasHistories[origin] }) {
+				l := setOf(id)
+				if l.histories, err = saved.historiesOf(ctx, s, l.job); err != nil {
+					return err
+				}
 			}
-			l := jobs[job]
-			l.histories[index], l.job.Array = line, l.job.GetArray() || index > 0
 		}
 		var rows []*volleyv1.CheckpointInfo
-		for _, job := range slices.Sorted(maps.Keys(jobs)) {
-			more, err := jobs[job].listAll(ctx)
+		byNumber := func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+		for _, id := range slices.SortedFunc(maps.Keys(jobs), byNumber) {
+			if jobs[id].job.GetHidden() {
+				continue
+			}
+			more, err := jobs[id].listAll(ctx)
 			if err != nil {
 				return err
 			}
@@ -237,7 +238,7 @@ func printCheckpoints(a *app, format render.Format, rows []*volleyv1.CheckpointI
 // listAll returns the checkpoints of each task, oldest first.
 func (l *checkpointSet) listAll(ctx context.Context) (rows []*volleyv1.CheckpointInfo, err error) {
 	for _, index := range slices.Sorted(maps.Keys(l.histories)) {
-		commits, err := l.repo.Commits(ctx, l.histories[index])
+		commits, err := l.repo.commitsOf(ctx, l.histories[index])
 		if err != nil {
 			return nil, err
 		}
@@ -313,17 +314,20 @@ the files of one rank.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
-				line, err := l.singleTask("get")
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(_ *session, l *checkpointSet) error {
+				h, err := l.singleTask("get")
 				if err != nil {
 					return err
 				}
 				if metric := cmp.Or(lowest, highest); metric != "" {
-					if number, err = l.bestByMetric(cmd.Context(), line, metric, highest != ""); err != nil {
-						return err
-					}
+					number, err = l.bestByMetric(cmd.Context(), h, metric, highest != "")
+				} else {
+					number, err = l.resolveNumber(cmd.Context(), h, number)
 				}
-				c, err := l.repo.GetFolder(cmd.Context(), line, number, l.folder, args[1])
+				if err != nil {
+					return err
+				}
+				c, err := l.repo.GetFolder(cmd.Context(), l.repo.historyName(h.storedTask), number, l.folder, args[1])
 				if errors.Is(err, fs.ErrExist) {
 					return usagef("%s is not empty: name a new directory", args[1])
 				}
@@ -345,8 +349,8 @@ the files of one rank.`,
 
 // bestByMetric returns the number of the checkpoint with the lowest or highest value of a metric.
 // The newest wins a tie.
-func (l *checkpointSet) bestByMetric(ctx context.Context, line, metric string, highest bool) (number uint64, err error) {
-	commits, err := l.repo.Commits(ctx, line)
+func (l *checkpointSet) bestByMetric(ctx context.Context, h taskHistory, metric string, highest bool) (number uint64, err error) {
+	commits, err := l.repo.commitsOf(ctx, h)
 	if err != nil {
 		return 0, err
 	}
@@ -388,15 +392,18 @@ func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 			if err != nil || number == 0 {
 				return usagef("%q: want the number of a checkpoint, as `volley checkpoint ls` shows it", args[1])
 			}
-			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(_ *session, l *checkpointSet) error {
 				if err := checkMayChange(l.job); err != nil {
 					return err
 				}
-				line, err := l.singleTask("pin")
+				h, err := l.singleTask("pin")
 				if err != nil {
 					return err
 				}
-				if err := l.repo.Pin(cmd.Context(), line, number, !off); err != nil {
+				if _, err := l.resolveNumber(cmd.Context(), h, number); err != nil {
+					return err
+				}
+				if err := l.repo.Pin(cmd.Context(), l.repo.historyName(h.storedTask), number, !off); err != nil {
 					return l.notFoundError(err, number)
 				}
 				a.printf("checkpoint %d %s\n", number, map[bool]string{false: "pinned", true: "unpinned"}[off])
@@ -410,18 +417,19 @@ func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 
 func newCheckpointRmCommand(a *app, store *string) *cobra.Command {
 	var number uint64
-	var pinned bool
+	var pinned, shared bool
 	c := &cobra.Command{
 		Use:   "rm JOB[:INDEX]",
 		Short: "Delete the checkpoints of a job that has ended",
 		Long: `Delete the checkpoints of a job that has ended, or of one of its tasks, or with --number
-only one. Pinned checkpoints are kept unless --pinned is given. To free the
-disk space, run volley checkpoint gc twice, more than a day apart.`,
+only one. Pinned checkpoints are kept unless --pinned is given, and those that another
+job shows too, because a result was reused, unless --shared is. To free the disk
+space, run volley checkpoint gc twice, more than a day apart.`,
 		Example:           "  volley checkpoint rm 3\n  volley checkpoint rm 3:17 --number 4",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(s *session, l *checkpointSet) error {
 				if err := checkMayChange(l.job); err != nil {
 					return err
 				}
@@ -436,9 +444,17 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 						return err
 					}
 				}
-				gone, stayed := 0, 0
-				for _, line := range l.histories {
-					n, left, err := l.repo.Remove(cmd.Context(), line, number, pinned)
+				users, err := findResultUsers(cmd.Context(), s)
+				if err != nil {
+					return err
+				}
+				gone, stayed, ofOthers := 0, 0, 0
+				for _, h := range l.histories {
+					if !shared && users.isShown(h.storedTask, map[string]bool{l.job.GetId(): true}) {
+						ofOthers++
+						continue
+					}
+					n, left, err := l.repo.Remove(cmd.Context(), l.repo.historyName(h.storedTask), number, pinned)
 					if err != nil {
 						return l.notFoundError(err, number)
 					}
@@ -448,11 +464,15 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 				if stayed > 0 {
 					a.printf("%s kept, because pinned: --pinned deletes them too\n", render.Plural(stayed, "checkpoint"))
 				}
+				if ofOthers > 0 {
+					a.printf("those of %s kept, because other jobs show them too: --shared deletes them for all\n", render.Plural(ofOthers, "task"))
+				}
 				return nil
 			})
 		},
 	}
 	c.Flags().Uint64Var(&number, "number", 0, "delete only the checkpoint with this `number` (default: all)")
 	c.Flags().BoolVar(&pinned, "pinned", false, "delete pinned checkpoints too")
+	c.Flags().BoolVar(&shared, "shared", false, "delete checkpoints that other jobs show too")
 	return c
 }

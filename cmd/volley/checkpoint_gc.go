@@ -5,16 +5,11 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/internal/objstore"
 	"github.com/volley-batch/volley/internal/render"
-	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/output"
 )
@@ -29,7 +24,7 @@ store. Run it daily: an unused block is deleted only by a second run more than a
 later, because a running save may rely on it.
 
 Checkpoints and output of jobs that this cluster has deleted are removed at once,
-except for pinned checkpoints.`,
+except for pinned checkpoints and what other jobs reuse or start from.`,
 		Example: "  volley checkpoint gc --dry-run",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,68 +60,46 @@ except for pinned checkpoints.`,
 	return c
 }
 
-// knownJobIDs returns the ids of all jobs that have not been deleted, sorted.
-func knownJobIDs(ctx context.Context, s *session) ([]uint64, error) {
-	var known []uint64
-	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{}) {
-		if err != nil {
-			return nil, err
-		}
-		id, err := strconv.ParseUint(j.GetId(), 10, 64)
-		if err != nil {
-			return nil, fmt.Errorf("job %q has no number; nothing is deleted: %w", j.GetId(), err)
-		}
-		known = append(known, id)
-	}
-	slices.Sort(known)
-	return known, nil
-}
-
-// deleteOrphanedCheckpoints deletes the checkpoints of deleted jobs, except for tasks that have a
+// deleteOrphanedCheckpoints deletes the checkpoints that no job needs, except for tasks that have a
 // pinned one, and returns how many.
 func deleteOrphanedCheckpoints(ctx context.Context, s *session, repo *checkpoint.Repo, dry bool) (n int, err error) {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
 		return 0, err
 	}
-	prefix := info.GetClusterId() + "/"
-	var lines []string
-	for line, err := range repo.Histories(ctx, prefix) {
-		if err != nil {
-			return 0, err
-		}
-		lines = append(lines, line)
+	saved := newClusterCheckpoints(repo, info.GetClusterId())
+	tasks, err := saved.tasksOf(ctx, "")
+	if err != nil || len(tasks) == 0 {
+		return 0, err
 	}
 	// List the store before the jobs, as in collectOutput.
-	known, err := knownJobIDs(ctx, s)
+	users, err := findResultUsers(ctx, s)
 	if err != nil {
 		return 0, err
 	}
-	for _, line := range lines {
-		job, _, _ := strings.Cut(strings.TrimPrefix(line, prefix), "/")
-		id, err := strconv.ParseUint(job, 10, 64)
-		if _, is := slices.BinarySearch(known, id); is || err != nil {
+	for _, task := range tasks {
+		if users.isNeeded(task) {
 			continue
 		}
-		commits, err := repo.Commits(ctx, line)
+		commits, pinned, err := saved.countCommits(ctx, task)
 		if err != nil {
 			return n, err
 		}
-		if slices.ContainsFunc(commits, (*checkpointv1.Commit).GetPinned) {
+		if pinned > 0 {
 			continue
 		}
-		if n += len(commits); dry {
+		if n += commits; dry {
 			continue
 		}
-		if _, err := repo.Drop(ctx, line); err != nil {
+		if _, err := repo.Drop(ctx, saved.historyName(task)); err != nil {
 			return n, err
 		}
 	}
 	return n, nil
 }
 
-// collectOutput removes the output of deleted jobs from the store. Workers do this themselves,
-// unless they have exited by then.
+// collectOutput removes the output that no job shows any more from the store. Workers do this
+// themselves, unless they have exited by then.
 func collectOutput(ctx context.Context, a *app, s *session, objects objstore.Store, dry bool) error {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
@@ -139,7 +112,11 @@ func collectOutput(ctx context.Context, a *app, s *session, objects objstore.Sto
 	if err != nil || len(packs) == 0 {
 		return err
 	}
-	known, err := knownJobIDs(ctx, s)
+	users, err := findResultUsers(ctx, s)
+	if err != nil {
+		return err
+	}
+	known, err := users.neededJobs()
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -33,9 +34,9 @@ func newRmCommand(a *app) *cobra.Command {
 checkpoints. Name the jobs, or select them with flags. Flags select among your own jobs,
 unless you are an operator.
 
-Results that another job has reused stay with that job, and their output stays on
-disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
-that are not connected delete their files a week after they have reconnected.`,
+Results that another job has reused stay with that job, with their output, files and
+checkpoints, until it is deleted too. A job is kept if pinned checkpoints would go with
+it. Nodes that are not connected delete their files a week after they have reconnected.`,
 		Example:           "  volley rm 3 4\n  volley rm --older-than 7d\n  volley rm --all --state failed --dry-run",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
@@ -145,33 +146,39 @@ func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, s
 		if err != nil {
 			return gone, err
 		}
-		remove := func(jobs ...*volleyv1.Job) error {
-			for _, j := range jobs {
-				if err := saved.keepReason[j.Id]; err != nil {
-					return err
-				}
-			}
-			if err := s.deleteJobs(ctx, jobs); err != nil {
-				return err
-			}
-			gone = append(gone, jobs...)
-			return saved.remove(ctx, jobs) // last, so that a job that cannot be deleted keeps them
-		}
-		err = remove(batch...)
-		if err == nil {
-			continue
-		}
-		if named || client.Kind(err) != client.Refused && client.Kind(err) != client.NotFound {
+		deleted, err := deleteBatchOfJobs(ctx, a, s, batch, saved, named)
+		gone = append(gone, deleted...)
+		// Last, so that a job that cannot be deleted keeps them.
+		if err := errors.Join(err, saved.removeUnneeded(ctx, s, deleted)); err != nil {
 			return gone, err
 		}
-		for _, j := range batch { // a batch is atomic: retry each job by itself
-			switch err := remove(j); {
-			case err == nil:
-			case client.Kind(err) == client.Refused:
-				fmt.Fprintf(a.err, "%s: not deleted\n", err)
-			case client.Kind(err) != client.NotFound:
-				return gone, err
-			}
+	}
+	return gone, nil
+}
+
+// deleteBatchOfJobs is deleteJobs for the jobs of one call, and leaves their checkpoints.
+func deleteBatchOfJobs(ctx context.Context, a *app, s *session, batch []*volleyv1.Job, saved *jobCheckpoints, named bool) (gone []*volleyv1.Job, err error) {
+	remove := func(jobs ...*volleyv1.Job) error {
+		if err := saved.checkMayGo(idsOf(jobs), idsOf(gone)); err != nil {
+			return err
+		}
+		if err := s.deleteJobs(ctx, jobs); err != nil {
+			return err
+		}
+		gone = append(gone, jobs...)
+		return nil
+	}
+	err = remove(batch...)
+	if err == nil || named || client.Kind(err) != client.Refused && client.Kind(err) != client.NotFound {
+		return gone, err
+	}
+	for _, j := range batch { // a batch is atomic: retry each job by itself
+		switch err := remove(j); {
+		case err == nil:
+		case client.Kind(err) == client.Refused:
+			fmt.Fprintf(a.err, "%s: not deleted\n", err)
+		case client.Kind(err) != client.NotFound:
+			return gone, err
 		}
 	}
 	return gone, nil
@@ -185,18 +192,19 @@ func idsOf(jobs []*volleyv1.Job) []string {
 	return ids
 }
 
-// jobCheckpoints are the checkpoints that some jobs have in the store.
+// jobCheckpoints are the checkpoints that some jobs show: their own, and those of reused results.
 type jobCheckpoints struct {
-	repo *clusterCheckpoints // nil if none of the jobs has checkpoints
-	// histories has their names in the store, by job id.
-	histories map[string][]string
-	// keepReason has, by job id, the reason why a job's checkpoints, and so the job, cannot be
-	// deleted.
-	keepReason map[string]error
+	// repo and users are nil if none of the jobs has checkpoints.
+	repo  *clusterCheckpoints
+	users *resultUsers
+	// tasks has the tasks with checkpoints, by the id of the job that shows them.
+	tasks map[string][]storedTask
+	// pinned counts the pinned checkpoints of each of those tasks.
+	pinned map[storedTask]int
 }
 
 func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, store string) (*jobCheckpoints, error) {
-	c := &jobCheckpoints{histories: map[string][]string{}, keepReason: map[string]error{}}
+	c := &jobCheckpoints{tasks: map[string][]storedTask{}, pinned: map[storedTask]int{}}
 	details, err := s.Describe(ctx, true, idsOf(jobs)...)
 	if err != nil {
 		return nil, err
@@ -208,63 +216,90 @@ func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv
 	if c.repo, err = openCheckpoints(ctx, a, s, store); err != nil {
 		return nil, err
 	}
+	if c.users, err = findResultUsers(ctx, s); err != nil {
+		return nil, err
+	}
 	for _, d := range details {
-		id, pinned := d.Job.GetId(), 0
-		for line, err := range c.repo.jobHistories(ctx, id) {
-			if err != nil {
+		id := d.GetJob().GetId()
+		for _, origin := range append([]string{id}, c.users.origins[id]...) {
+			if err := c.addTasks(ctx, id, origin); err != nil {
 				return nil, err
 			}
-			commits, err := c.repo.Commits(ctx, line)
-			if err != nil {
-				return nil, err
-			}
-			for _, commit := range commits {
-				if commit.GetPinned() {
-					pinned++
-				}
-			}
-			c.histories[id] = append(c.histories[id], line)
-		}
-		if pinned > 0 {
-			c.keepReason[id] = refusedf("job %s has %s; `volley checkpoint rm %s --pinned` deletes them", id, render.Plural(pinned, "pinned checkpoint"), id)
 		}
 	}
-	return c, c.findDependents(ctx, s)
+	return c, nil
 }
 
-// findDependents keeps the jobs whose checkpoints an unfinished job starts from.
-func (c *jobCheckpoints) findDependents(ctx context.Context, s *session) error {
-	if len(c.histories) == 0 {
-		return nil
+// addTasks adds those tasks of origin that have checkpoints and that job shows.
+func (c *jobCheckpoints) addTasks(ctx context.Context, job, origin string) error {
+	tasks, err := c.repo.tasksOf(ctx, origin)
+	if err != nil {
+		return err
 	}
-	var jobs []*volleyv1.Job
-	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{States: unfinishedStates}) {
-		if err != nil {
-			return err
+	for _, task := range tasks {
+		if !c.users.shows(job, task) {
+			continue
 		}
-		jobs = append(jobs, j)
-	}
-	for batch := range slices.Chunk(jobs, deleteBatch) {
-		users, err := s.Describe(ctx, true, idsOf(batch)...)
-		if err != nil {
-			return err
+		c.tasks[job] = append(c.tasks[job], task)
+		if _, counted := c.pinned[task]; counted {
+			continue
 		}
-		for _, d := range users {
-			for _, from := range d.GetSpec().GetCheckpoint().GetSources() {
-				if id := from.GetJobId(); len(c.histories[id]) > 0 {
-					c.keepReason[id] = refusedf("job %s has checkpoints that job %s starts from", id, d.Job.GetId())
-				}
-			}
+		if _, c.pinned[task], err = c.repo.countCommits(ctx, task); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (c *jobCheckpoints) remove(ctx context.Context, jobs []*volleyv1.Job) error {
-	for _, j := range jobs {
-		for _, line := range c.histories[j.Id] {
-			if _, _, err := c.repo.Remove(ctx, line, 0, false); err != nil {
-				return fmt.Errorf("delete the checkpoints of job %s, which is deleted: %w; `volley checkpoint gc` deletes them later", j.Id, err)
+// checkMayGo refuses to delete jobs that are the last to show checkpoints which are pinned, or which an
+// unfinished job starts from. deleted are the jobs that have gone since c was found.
+func (c *jobCheckpoints) checkMayGo(jobs, deleted []string) error {
+	going := map[string]bool{}
+	for _, id := range slices.Concat(jobs, deleted) {
+		going[id] = true
+	}
+	for _, id := range jobs {
+		pinned, flags := 0, "--pinned"
+		for _, task := range c.tasks[id] {
+			if c.users.isShown(task, going) {
+				continue
+			}
+			if user := c.users.startedFromBy[task.job]; user != "" {
+				return refusedf("job %s has checkpoints that job %s starts from", id, user)
+			}
+			pinned += c.pinned[task]
+			if len(jobs) > 1 && c.pinned[task] > 0 && c.users.isShown(task, map[string]bool{id: true}) {
+				flags = "--pinned --shared"
+			}
+		}
+		if pinned > 0 {
+			return refusedf("job %s has %s; `volley checkpoint rm %s %s` deletes them", id, render.Plural(pinned, "pinned checkpoint"), id, flags)
+		}
+	}
+	return nil
+}
+
+// removeUnneeded deletes those checkpoints of deleted jobs that no other job needs.
+func (c *jobCheckpoints) removeUnneeded(ctx context.Context, s *session, deleted []*volleyv1.Job) error {
+	if len(c.tasks) == 0 || len(deleted) == 0 {
+		return nil
+	}
+	failed := func(j *volleyv1.Job, err error) error {
+		return fmt.Errorf("delete the checkpoints of job %s, which is deleted: %w; `volley checkpoint gc` deletes them later", j.GetId(), err)
+	}
+	users, err := findResultUsers(ctx, s) // again: a job may have reused results up to the deletion
+	if err != nil {
+		return failed(deleted[0], err)
+	}
+	removed := map[storedTask]bool{}
+	for _, j := range deleted {
+		for _, task := range c.tasks[j.GetId()] {
+			if removed[task] || users.isNeeded(task) {
+				continue
+			}
+			removed[task] = true
+			if _, _, err := c.repo.Remove(ctx, c.repo.historyName(task), 0, false); err != nil {
+				return failed(j, err)
 			}
 		}
 	}
