@@ -160,8 +160,8 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.Files = taskFiles(ctx, s, job)
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
-		r.Failures, r.Remarks = e.Failures, e.Remarks
-		r.Hint = failureHint(ctx, a.getenv, s, job, spec, e.Failures)
+		r.Remarks = e.Remarks
+		addFailures(ctx, a, s, &r, spec, e)
 	}
 	addFailedRecords(ctx, s, &r, spec)
 	const most = 10
@@ -175,6 +175,15 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)
 	}
 	return r
+}
+
+// addFailures adds the table of failures, from the explanation of the whole job.
+func addFailures(ctx context.Context, a *app, s *session, r *progress.Report, spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) {
+	r.Failures, r.LastLines = e.GetFailures(), readLastLines(ctx, s, r.Job, e.GetFailures())
+	r.Hint = failureHint(ctx, a.getenv, s, r.Job, spec, e.GetFailures())
+	if len(r.Failures) == 1 && r.Failures[0].GetStatusReason() == why.Dependency && e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
+		r.Hint = e.GetReason() // it names the dependency
+	}
 }
 
 // hasRows reports whether the results of a job are those of records. Only the job's description tells

@@ -5,12 +5,14 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/internal/progress"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -22,7 +24,8 @@ func newWaitCommand(a *app) *cobra.Command {
 		Long: `Wait until all the jobs have ended, and exit with the status that run would have.
 
 If no process runs the tasks of .volley, this one runs them while it waits. Progress
-goes to stderr. Ctrl-C stops waiting and does not cancel the jobs.`,
+and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
+the jobs.`,
 		Example:           "  volley wait 3 4",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeJob(a, 0),
@@ -74,8 +77,32 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	if err := printList(a, format, "jobs", jobListing(time.Now()), render.Slice(jobs)); err != nil {
 		return err
 	}
+	if format == render.FormatTable || format == render.FormatWide {
+		if err := printFailuresOf(ctx, a, s, jobs); err != nil {
+			return err
+		}
+	}
 	for _, j := range jobs {
 		err = errors.Join(err, jobExitError(j))
 	}
 	return err
+}
+
+// printFailuresOf writes the table of failures of the first few failed jobs to stderr.
+func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) error {
+	const most = 10
+	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() == 0 })
+	for _, j := range failed[:min(len(failed), most)] {
+		d, jobErr := s.Job(ctx, client.Ref{ID: j.GetId()})
+		e, explainErr := s.Explain(ctx, client.Ref{ID: j.GetId()})
+		if jobErr != nil || explainErr != nil {
+			continue // the job has ended either way
+		}
+		r := progress.Report{Job: j, Style: a.errStyle()}
+		addFailures(ctx, a, s, &r, d.GetSpec(), e)
+		if err := progress.Failures(a.err, r); err != nil {
+			return err
+		}
+	}
+	return nil
 }

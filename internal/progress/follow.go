@@ -219,9 +219,9 @@ func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 		return
 	}
 	f.seenFailed = job.GetCounts().GetFailed()
-	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !isSecondaryFailure(job, g) })
+	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !IsSecondaryFailure(job, g.GetStatusReason()) })
 	for _, g := range e.Failures {
-		if job.MultiNode && cause && isSecondaryFailure(job, g) {
+		if job.MultiNode && cause && IsSecondaryFailure(job, g.GetStatusReason()) {
 			continue // report the rank that caused it instead
 		}
 		if len(g.Examples) > 0 {

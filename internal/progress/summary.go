@@ -27,6 +27,8 @@ type Report struct {
 	Shared bool
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
+	// LastLines divides Failures by what their tasks have printed.
+	LastLines LastLines
 	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
 	// job skips them.
 	FailedRecords []*volleyv1.Child
@@ -252,8 +254,10 @@ func Failures(w io.Writer, r Report) error {
 	}
 	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
 	const most = 10
-	groups := mergeFailureGroups(r)
-	for i, g := range groups {
+	groups := r.LastLines.split(mergeFailureGroups(r.Failures))
+	sortFailureRows(r.Job, groups)
+	for i, row := range groups {
+		g := row.failures
 		if i == most && !r.All {
 			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-most, r.Job.Id), "")
 			break
@@ -267,8 +271,7 @@ func Failures(w io.Writer, r Report) error {
 			}
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
 		}
-		// Wrap rather than truncate: a reason ends with the remedy.
-		lines := wrapReason(FailureKind(g))
+		lines := row.reasonLines()
 		t.Add(render.Count(g.Count), lines[0], example)
 		t.Paint(0, r.Style.Red)
 		for _, line := range lines[1:] {
@@ -305,12 +308,11 @@ func wrapReason(text string) (lines []string) {
 	return append(lines, text)
 }
 
-// mergeFailureGroups merges groups with the same text, and sorts secondary failures last: fifty
-// stopped tasks or ranks must not hide the one that failed.
-func mergeFailureGroups(r Report) []*volleyv1.FailureGroup {
+// mergeFailureGroups merges groups with the same text.
+func mergeFailureGroups(groups []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
 	var list []*volleyv1.FailureGroup
 	at := map[string]int{}
-	for _, g := range r.Failures {
+	for _, g := range groups {
 		kind := FailureKind(g)
 		i, ok := at[kind]
 		if !ok {
@@ -322,23 +324,30 @@ func mergeFailureGroups(r Report) []*volleyv1.FailureGroup {
 			Count: list[i].Count + g.Count, StatusReason: g.StatusReason, Reason: list[i].Reason, ExitCode: list[i].ExitCode, Examples: list[i].Examples,
 		}
 	}
-	stopped := func(g *volleyv1.FailureGroup) bool { return isSecondaryFailure(r.Job, g) }
-	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int {
-		switch x, y := stopped(a), stopped(b); {
-		case x && !y:
-			return 1
-		case y && !x:
-			return -1
-		}
-		return cmp.Compare(b.Count, a.Count)
-	})
 	return list
 }
 
-// isSecondaryFailure reports whether tasks failed only because the job was stopped or another rank
-// failed.
-func isSecondaryFailure(j *volleyv1.Job, g *volleyv1.FailureGroup) bool {
-	return j.GetCancelled() && g.GetStatusReason() == j.GetStatusReason() || j.GetMultiNode() && isStoppedRank(g.GetStatusReason())
+// sortFailureRows sorts the largest groups first, but secondary failures last: fifty stopped tasks or ranks
+// must not hide the one that failed.
+func sortFailureRows(j *volleyv1.Job, rows []*lineGroup) {
+	place := func(g *lineGroup) int {
+		switch {
+		case IsSecondaryFailure(j, g.failures.GetStatusReason()):
+			return 2
+		case g.unread:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(rows, func(a, b *lineGroup) int {
+		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(b.failures.GetCount(), a.failures.GetCount()))
+	})
+}
+
+// IsSecondaryFailure reports whether a task with that status reason failed only because the job was stopped
+// or another rank failed.
+func IsSecondaryFailure(j *volleyv1.Job, statusReason string) bool {
+	return j.GetCancelled() && statusReason == j.GetStatusReason() || j.GetMultiNode() && isStoppedRank(statusReason)
 }
 
 // isStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.

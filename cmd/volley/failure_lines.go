@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/progress"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// maxFailedRead is how many failed tasks, the first ones, are grouped by their output.
+	maxFailedRead = 5000
+	// maxKindsSampled is for how many kinds of failures that only later tasks have an example is read.
+	maxKindsSampled = 10
+	// failedReadTimeout keeps slow nodes from holding up a summary.
+	failedReadTimeout = 10 * time.Second
+)
+
+// lastLineReader groups the failed tasks of a job by the last line of their output.
+type lastLineReader struct {
+	s     *session
+	job   *volleyv1.Job
+	lines progress.LastLines
+}
+
+// readLastLines ignores errors: the summary counts tasks whose output was not read by their reason alone.
+func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures []*volleyv1.FailureGroup) progress.LastLines {
+	r := &lastLineReader{s: s, job: job}
+	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool { return !r.mayHaveOutput(g.ExitCode, g.GetStatusReason()) })
+	if len(failures) == 0 || job.GetHidden() {
+		return r.lines
+	}
+	ctx, cancel := context.WithTimeout(ctx, failedReadTimeout)
+	defer cancel()
+	r.read(ctx, r.firstFailedTasks(ctx))
+	for _, g := range failures[:min(len(failures), maxKindsSampled)] {
+		if r.lines.Has(g) || len(g.GetExamples()) == 0 {
+			continue
+		}
+		if d, err := s.Describe(ctx, false, client.ChildRef(job, g.GetExamples()[0]).String()); err == nil && len(d) == 1 && r.isWorthReading(d[0].GetChild()) {
+			r.read(ctx, []*volleyv1.Child{d[0].GetChild()})
+		}
+	}
+	return r.lines
+}
+
+// mayHaveOutput reports whether a process has run, and may have said why it failed.
+func (r *lastLineReader) mayHaveOutput(exit *int32, statusReason string) bool {
+	return exit != nil && !progress.IsSecondaryFailure(r.job, statusReason)
+}
+
+func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
+	if len(c.GetAttempts()) == 0 {
+		return false
+	}
+	last := c.GetAttempts()[len(c.GetAttempts())-1]
+	// The two differ for a task that was cancelled while it waited for a retry.
+	return last.GetStatusReason() == c.GetStatusReason() && r.mayHaveOutput(last.ExitCode, last.GetStatusReason())
+}
+
+func (r *lastLineReader) firstFailedTasks(ctx context.Context) (tasks []*volleyv1.Child) {
+	req := &volleyv1.ListChildrenRequest{JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}}
+	for c, err := range firstN(r.s.Children(ctx, req), maxFailedRead, nil) {
+		if err == nil && r.isWorthReading(c) {
+			c.Output, c.Params = "", "" // they may be large
+			tasks = append(tasks, c)
+		}
+	}
+	return tasks
+}
+
+// read adds tasks, which are sorted by index, to r.lines.
+func (r *lastLineReader) read(ctx context.Context, tasks []*volleyv1.Child) {
+	switch {
+	case len(tasks) == 0:
+	case r.s.embedded != nil && !r.s.embedded.HasWorker():
+		r.readFiles(ctx, tasks)
+	default:
+		r.readStream(ctx, tasks)
+	}
+}
+
+// outputTails has the end of each stream of one task.
+type outputTails map[volleyv1.LogStream][]byte
+
+func (t outputTails) lastLine() string {
+	return progress.LastLine(t[volleyv1.LogStream_LOG_STREAM_STDOUT], t[volleyv1.LogStream_LOG_STREAM_STDERR])
+}
+
+// readFiles is read for a directory without a worker.
+func (r *lastLineReader) readFiles(ctx context.Context, tasks []*volleyv1.Child) {
+	for _, c := range tasks {
+		logs, ok := r.s.embedded.TaskLogs(ctx, client.ChildRef(r.job, c.GetIndex()), c, &volleyv1.ReadLogsRequest{TailBytes: progress.TailBytes})
+		if !ok || ctx.Err() != nil {
+			return
+		}
+		tails := outputTails{}
+		for m, err := range logs {
+			if err == nil {
+				tails[m.GetStream()] = append(tails[m.GetStream()], m.GetData()...)
+			}
+		}
+		r.lines.Add(c, tails.lastLine())
+	}
+}
+
+// readStream is read with one call, which leaves out the tasks that have printed nothing.
+func (r *lastLineReader) readStream(ctx context.Context, tasks []*volleyv1.Child) {
+	req := &volleyv1.ReadJobLogsRequest{
+		JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}, TailBytes: progress.TailBytes,
+		FirstIndex: tasks[0].GetIndex(), EndIndex: tasks[len(tasks)-1].GetIndex() + 1,
+	}
+	tails, unreadable := outputTails{}, false // of tasks[0]
+	finishBefore := func(index uint64) {
+		for ; len(tasks) > 0 && tasks[0].GetIndex() < index; tasks = tasks[1:] {
+			if !unreadable {
+				r.lines.Add(tasks[0], tails.lastLine())
+			}
+			clear(tails)
+			unreadable = false
+		}
+	}
+	for part, err := range r.s.JobLogs(ctx, req) {
+		if err != nil {
+			return
+		}
+		finishBefore(part.Index)
+		if len(tasks) == 0 {
+			return // an older coordinator ignores EndIndex
+		}
+		if part.Index == tasks[0].GetIndex() {
+			tails[part.Stream] = append(tails[part.Stream], part.Data...)
+			unreadable = unreadable || part.Err != nil
+		}
+	}
+	finishBefore(req.GetEndIndex())
+}

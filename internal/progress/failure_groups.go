@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// varyingPart matches what may differ between the lines of one group: paths and URLs, names of files, ids,
+// and numbers with their unit of size.
+var varyingPart = lazyregexp.New(`[^\s'"()\[\],=]*/[^\s'"()\[\],:]+|[\w.-]+\.[a-z][a-z0-9]{1,6}['"]|\b0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(-[0-9a-f]{4,})*\b` +
+	`|(\B-)?\d+([.,]\d+)*([eE][+-]?\d+)?( ?([KMGT]i?B|bytes)\b)?`)
+
+// varies stands for a part that differs within a group.
+const varies = "*"
+
+// LastLines groups failed tasks by how they failed and by the last line of their output. Lines that differ
+// only in numbers or paths count as the same. The zero value is empty.
+type LastLines struct {
+	groups []*lineGroup
+	byKey  map[lineKey]*lineGroup
+	// added counts the tasks of each FailureKind.
+	added map[string]uint64
+}
+
+// lineKey has a FailureKind, and the fixed parts of a line.
+type lineKey struct{ kind, fixed string }
+
+// lineGroup is one row of the table of failures.
+type lineGroup struct {
+	// failures has the count, the first task as its example, and how they failed.
+	failures *volleyv1.FailureGroup
+	// parts are the pieces of the line, fixed and varying ones in turn.
+	parts []string
+	// unread is set for tasks whose output was not read, beside some of their kind whose output was.
+	unread bool
+}
+
+// Add counts a failed task that has an attempt. line is its LastLine.
+func (l *LastLines) Add(task *volleyv1.Child, line string) {
+	last := task.GetAttempts()[len(task.GetAttempts())-1]
+	kind := FailureText(last.ExitCode, last.GetReason(), last.GetStatusReason())
+	parts, fixed := splitVarying(render.Clean(line))
+	key := lineKey{kind, fixed}
+	if l.byKey == nil {
+		l.byKey, l.added = map[lineKey]*lineGroup{}, map[string]uint64{}
+	}
+	g := l.byKey[key]
+	if g == nil {
+		g = &lineGroup{parts: parts, failures: &volleyv1.FailureGroup{
+			StatusReason: last.GetStatusReason(), Reason: last.GetReason(), ExitCode: last.ExitCode, Examples: []uint64{task.GetIndex()},
+		}}
+		l.byKey[key], l.groups = g, append(l.groups, g)
+	}
+	for i, part := range parts {
+		if g.parts[i] != part {
+			g.parts[i] = varies
+		}
+	}
+	g.failures.Count++
+	l.added[kind]++
+}
+
+// Has reports whether a task was added that failed like those of g.
+func (l *LastLines) Has(g *volleyv1.FailureGroup) bool { return l.added[FailureKind(g)] > 0 }
+
+// splitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
+func splitVarying(line string) (parts []string, key string) {
+	var fixed strings.Builder
+	at := 0
+	for _, m := range varyingPart.FindAllStringIndex(line, -1) {
+		if last := line[m[1]-1]; last == '\'' || last == '"' {
+			m[1]-- // the quote after a file's name
+		}
+		parts = append(parts, line[at:m[0]], line[m[0]:m[1]])
+		fixed.WriteString(line[at:m[0]] + "\n")
+		at = m[1]
+	}
+	return append(parts, line[at:]), fixed.String() + line[at:]
+}
+
+// split divides groups, of which no two have the same FailureKind, by the lines of their tasks.
+func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
+	byKind := map[string][]*lineGroup{}
+	for _, g := range l.groups {
+		kind := FailureKind(g.failures)
+		byKind[kind] = append(byKind[kind], g)
+	}
+	for _, g := range groups {
+		kind := FailureKind(g)
+		read := byKind[kind]
+		if !slices.ContainsFunc(read, func(g *lineGroup) bool { return g.line() != "" }) {
+			rows = append(rows, &lineGroup{failures: g})
+			continue
+		}
+		rows = append(rows, read...)
+		if added := l.added[kind]; added < g.GetCount() {
+			rest := &volleyv1.FailureGroup{Count: g.GetCount() - added, StatusReason: g.GetStatusReason(), Reason: g.GetReason(), ExitCode: g.ExitCode}
+			rows = append(rows, &lineGroup{failures: rest, unread: true})
+		}
+	}
+	return rows
+}
+
+// line returns the line that the tasks have in common. One that is too long for the table loses the
+// directories of its paths, and then its end.
+func (g *lineGroup) line() string {
+	const most = 100 // cells
+	line := strings.Join(g.parts, "")
+	if render.Width(line) <= most {
+		return line
+	}
+	var short strings.Builder
+	for i, part := range g.parts {
+		if slash := strings.LastIndexByte(part, '/'); i%2 == 1 && strings.Count(part, "/") > 1 {
+			part = "…" + part[slash:]
+		}
+		short.WriteString(part)
+	}
+	return render.Truncate(short.String(), most)
+}
+
+// reasonLines returns the cell of the group in the table of failures, line by line.
+func (g *lineGroup) reasonLines() []string {
+	// Wrap rather than truncate: a reason ends with the remedy.
+	kind := FailureKind(g.failures)
+	lines := wrapReason(kind)
+	switch line := g.line(); {
+	case g.unread:
+		lines[len(lines)-1] += " (output not read)"
+	case !strings.Contains(kind, line):
+		lines[len(lines)-1] += ": " + line
+	}
+	return lines
+}
