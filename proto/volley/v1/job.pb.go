@@ -343,6 +343,9 @@ const (
 	// A JSON list of objects, each a record.
 	MapFormat_MAP_FORMAT_JSON    MapFormat = 6
 	MapFormat_MAP_FORMAT_PARQUET MapFormat = 7
+	// A workbook of Excel, only until the client has read it: a job has the rows
+	// of its sheet as JSONL.
+	MapFormat_MAP_FORMAT_XLSX MapFormat = 8
 )
 
 // Enum value maps for MapFormat.
@@ -356,6 +359,7 @@ var (
 		5: "MAP_FORMAT_TSV",
 		6: "MAP_FORMAT_JSON",
 		7: "MAP_FORMAT_PARQUET",
+		8: "MAP_FORMAT_XLSX",
 	}
 	MapFormat_value = map[string]int32{
 		"MAP_FORMAT_UNSPECIFIED": 0,
@@ -366,6 +370,7 @@ var (
 		"MAP_FORMAT_TSV":         5,
 		"MAP_FORMAT_JSON":        6,
 		"MAP_FORMAT_PARQUET":     7,
+		"MAP_FORMAT_XLSX":        8,
 	}
 )
 
@@ -5002,7 +5007,8 @@ type Child struct {
 	Attempts []*Attempt `protobuf:"bytes,3,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// JSON object: the point.
 	Params string `protobuf:"bytes,4,opt,name=params,proto3" json:"params,omitempty"`
-	// JSON object: what the task reported.
+	// JSON object: what the task reported. In DescribeJobs of a running task, this
+	// and `metric` are its InterimResult.
 	Output string `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
 	// Value of the job's metric.
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
@@ -5766,7 +5772,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05Scale\x12\x15\n" +
 	"\x11SCALE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCALE_LINEAR\x10\x01\x12\r\n" +
-	"\tSCALE_LOG\x10\x02*\xbe\x01\n" +
+	"\tSCALE_LOG\x10\x02*\xd3\x01\n" +
 	"\tMapFormat\x12\x1a\n" +
 	"\x16MAP_FORMAT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10MAP_FORMAT_LINES\x10\x01\x12\x12\n" +
@@ -5775,7 +5781,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x10MAP_FORMAT_FILES\x10\x04\x12\x12\n" +
 	"\x0eMAP_FORMAT_TSV\x10\x05\x12\x13\n" +
 	"\x0fMAP_FORMAT_JSON\x10\x06\x12\x16\n" +
-	"\x12MAP_FORMAT_PARQUET\x10\a*I\n" +
+	"\x12MAP_FORMAT_PARQUET\x10\a\x12\x13\n" +
+	"\x0fMAP_FORMAT_XLSX\x10\b*I\n" +
 	"\aOnError\x12\x18\n" +
 	"\x14ON_ERROR_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rON_ERROR_FAIL\x10\x01\x12\x11\n" +

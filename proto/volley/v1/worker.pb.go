@@ -1023,7 +1023,9 @@ type TaskSamples struct {
 	UnsavedMib  []uint32 `protobuf:"varint,9,rep,packed,name=unsaved_mib,json=unsavedMib,proto3" json:"unsaved_mib,omitempty"`
 	SaveSeconds []uint32 `protobuf:"varint,10,rep,packed,name=save_seconds,json=saveSeconds,proto3" json:"save_seconds,omitempty"`
 	// The StoreTrouble since the store last worked.
-	StoreTrouble  []uint32 `protobuf:"varint,11,rep,packed,name=store_trouble,json=storeTrouble,proto3" json:"store_trouble,omitempty"`
+	StoreTrouble []uint32 `protobuf:"varint,11,rep,packed,name=store_trouble,json=storeTrouble,proto3" json:"store_trouble,omitempty"`
+	// What it has reported on its socket so far.
+	InterimResult []*InterimResult `protobuf:"bytes,12,rep,name=interim_result,json=interimResult,proto3" json:"interim_result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1135,6 +1137,69 @@ func (x *TaskSamples) GetStoreTrouble() []uint32 {
 	return nil
 }
 
+func (x *TaskSamples) GetInterimResult() []*InterimResult {
+	if x != nil {
+		return x.InterimResult
+	}
+	return nil
+}
+
+// InterimResult is what a task that still runs has reported.
+type InterimResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// JSON object of at most 2 KiB, without the largest values if need be. Empty:
+	// it has reported nothing.
+	Output string `protobuf:"bytes,1,opt,name=output,proto3" json:"output,omitempty"`
+	// Value of the job's metric.
+	Metric        *float64 `protobuf:"fixed64,2,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InterimResult) Reset() {
+	*x = InterimResult{}
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InterimResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InterimResult) ProtoMessage() {}
+
+func (x *InterimResult) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InterimResult.ProtoReflect.Descriptor instead.
+func (*InterimResult) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *InterimResult) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+func (x *InterimResult) GetMetric() float64 {
+	if x != nil && x.Metric != nil {
+		return *x.Metric
+	}
+	return 0
+}
+
 // GangReady says that all ranks of one lease of a multi-node job (a gang) are
 // ready to start.
 type GangReady struct {
@@ -1151,7 +1216,7 @@ type GangReady struct {
 
 func (x *GangReady) Reset() {
 	*x = GangReady{}
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1228,7 @@ func (x *GangReady) String() string {
 func (*GangReady) ProtoMessage() {}
 
 func (x *GangReady) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1241,7 @@ func (x *GangReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangReady.ProtoReflect.Descriptor instead.
 func (*GangReady) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GangReady) GetLeaseId() uint64 {
@@ -1261,7 +1326,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1338,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1351,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Hello) GetNodeId() string {
@@ -1459,7 +1524,7 @@ type HeldLease struct {
 
 func (x *HeldLease) Reset() {
 	*x = HeldLease{}
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1536,7 @@ func (x *HeldLease) String() string {
 func (*HeldLease) ProtoMessage() {}
 
 func (x *HeldLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1549,7 @@ func (x *HeldLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLease.ProtoReflect.Descriptor instead.
 func (*HeldLease) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HeldLease) GetLeaseId() uint64 {
@@ -1528,7 +1593,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1605,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1618,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Report) GetSeq() uint64 {
@@ -1648,7 +1713,7 @@ type LeaseReport struct {
 
 func (x *LeaseReport) Reset() {
 	*x = LeaseReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1725,7 @@ func (x *LeaseReport) String() string {
 func (*LeaseReport) ProtoMessage() {}
 
 func (x *LeaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1738,7 @@ func (x *LeaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReport.ProtoReflect.Descriptor instead.
 func (*LeaseReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaseReport) GetLeaseId() uint64 {
@@ -1913,7 +1978,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +1990,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2003,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2028,7 +2093,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2105,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2118,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2208,7 +2273,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2285,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2298,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2256,7 +2321,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2333,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2346,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2309,7 +2374,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2386,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2399,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2370,7 +2435,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2447,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2460,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2447,7 +2512,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2524,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2537,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -2513,7 +2578,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2590,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2603,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -2558,7 +2623,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2635,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2648,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -2607,7 +2672,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2619,7 +2684,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2632,7 +2697,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -2681,7 +2746,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2758,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2771,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -2775,7 +2840,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +2852,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +2865,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -2850,7 +2915,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +2927,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +2940,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -2908,7 +2973,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +2985,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +2998,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -2975,7 +3040,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3052,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3065,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3040,7 +3105,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3117,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3130,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3150,7 +3215,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3227,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3240,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3290,7 +3355,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3367,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3380,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3349,7 +3414,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3426,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3439,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -3453,7 +3518,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3530,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3543,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -3610,7 +3675,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3622,7 +3687,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3635,7 +3700,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -3687,7 +3752,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3764,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3777,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -3827,7 +3892,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bIdleTask\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
-	"\aidle_ms\x18\x03 \x01(\x03R\x06idleMs\"\xf1\x02\n" +
+	"\aidle_ms\x18\x03 \x01(\x03R\x06idleMs\"\xb2\x03\n" +
 	"\vTaskSamples\x12\x19\n" +
 	"\blease_id\x18\x01 \x03(\x04R\aleaseId\x12\x14\n" +
 	"\x05index\x18\x02 \x03(\x04R\x05index\x12\x1b\n" +
@@ -3842,7 +3907,12 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"unsavedMib\x12!\n" +
 	"\fsave_seconds\x18\n" +
 	" \x03(\rR\vsaveSeconds\x12#\n" +
-	"\rstore_trouble\x18\v \x03(\rR\fstoreTrouble\"j\n" +
+	"\rstore_trouble\x18\v \x03(\rR\fstoreTrouble\x12?\n" +
+	"\x0einterim_result\x18\f \x03(\v2\x18.volley.v1.InterimResultR\rinterimResult\"O\n" +
+	"\rInterimResult\x12\x16\n" +
+	"\x06output\x18\x01 \x01(\tR\x06output\x12\x1b\n" +
+	"\x06metric\x18\x02 \x01(\x01H\x00R\x06metric\x88\x01\x01B\t\n" +
+	"\a_metric\"j\n" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
@@ -4112,7 +4182,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
 	(Outcome)(0),             // 1: volley.v1.Outcome
@@ -4125,110 +4195,112 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*DeviceSamples)(nil),    // 8: volley.v1.DeviceSamples
 	(*IdleTask)(nil),         // 9: volley.v1.IdleTask
 	(*TaskSamples)(nil),      // 10: volley.v1.TaskSamples
-	(*GangReady)(nil),        // 11: volley.v1.GangReady
-	(*Hello)(nil),            // 12: volley.v1.Hello
-	(*HeldLease)(nil),        // 13: volley.v1.HeldLease
-	(*Report)(nil),           // 14: volley.v1.Report
-	(*LeaseReport)(nil),      // 15: volley.v1.LeaseReport
-	(*RecordReport)(nil),     // 16: volley.v1.RecordReport
-	(*ConnectResponse)(nil),  // 17: volley.v1.ConnectResponse
-	(*Preemption)(nil),       // 18: volley.v1.Preemption
-	(*Revocations)(nil),      // 19: volley.v1.Revocations
-	(*RevokedName)(nil),      // 20: volley.v1.RevokedName
-	(*GangStart)(nil),        // 21: volley.v1.GangStart
-	(*GangNode)(nil),         // 22: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 23: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 24: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 25: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 26: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 27: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 28: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 29: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 30: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 31: volley.v1.WorkerJob
-	(*Grant)(nil),            // 32: volley.v1.Grant
-	(*Gang)(nil),             // 33: volley.v1.Gang
-	(*Revoke)(nil),           // 34: volley.v1.Revoke
-	(*LogRequest)(nil),       // 35: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 36: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 37: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 38: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 39: volley.v1.DiskShortage
-	(*NodeImages)(nil),       // 40: volley.v1.NodeImages
-	(*Resources)(nil),        // 41: volley.v1.Resources
-	(*Label)(nil),            // 42: volley.v1.Label
-	(*ImageSupport)(nil),     // 43: volley.v1.ImageSupport
-	(*PermitResponse)(nil),   // 44: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 45: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 46: volley.v1.ImagePull
-	(*EnvVar)(nil),           // 47: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 48: volley.v1.JobSpec
-	(LogStream)(0),           // 49: volley.v1.LogStream
-	(*LogQuery)(nil),         // 50: volley.v1.LogQuery
+	(*InterimResult)(nil),    // 11: volley.v1.InterimResult
+	(*GangReady)(nil),        // 12: volley.v1.GangReady
+	(*Hello)(nil),            // 13: volley.v1.Hello
+	(*HeldLease)(nil),        // 14: volley.v1.HeldLease
+	(*Report)(nil),           // 15: volley.v1.Report
+	(*LeaseReport)(nil),      // 16: volley.v1.LeaseReport
+	(*RecordReport)(nil),     // 17: volley.v1.RecordReport
+	(*ConnectResponse)(nil),  // 18: volley.v1.ConnectResponse
+	(*Preemption)(nil),       // 19: volley.v1.Preemption
+	(*Revocations)(nil),      // 20: volley.v1.Revocations
+	(*RevokedName)(nil),      // 21: volley.v1.RevokedName
+	(*GangStart)(nil),        // 22: volley.v1.GangStart
+	(*GangNode)(nil),         // 23: volley.v1.GangNode
+	(*GetBlockRequest)(nil),  // 24: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil), // 25: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),      // 26: volley.v1.ExecRequest
+	(*ExecStart)(nil),        // 27: volley.v1.ExecStart
+	(*ExecResponse)(nil),     // 28: volley.v1.ExecResponse
+	(*ExecEnd)(nil),          // 29: volley.v1.ExecEnd
+	(*GossipSettings)(nil),   // 30: volley.v1.GossipSettings
+	(*Welcome)(nil),          // 31: volley.v1.Welcome
+	(*WorkerJob)(nil),        // 32: volley.v1.WorkerJob
+	(*Grant)(nil),            // 33: volley.v1.Grant
+	(*Gang)(nil),             // 34: volley.v1.Gang
+	(*Revoke)(nil),           // 35: volley.v1.Revoke
+	(*LogRequest)(nil),       // 36: volley.v1.LogRequest
+	(*TaskOutput)(nil),       // 37: volley.v1.TaskOutput
+	(*LogChunk)(nil),         // 38: volley.v1.LogChunk
+	(*PermitRequest)(nil),    // 39: volley.v1.PermitRequest
+	(*DiskShortage)(nil),     // 40: volley.v1.DiskShortage
+	(*NodeImages)(nil),       // 41: volley.v1.NodeImages
+	(*Resources)(nil),        // 42: volley.v1.Resources
+	(*Label)(nil),            // 43: volley.v1.Label
+	(*ImageSupport)(nil),     // 44: volley.v1.ImageSupport
+	(*PermitResponse)(nil),   // 45: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 46: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 47: volley.v1.ImagePull
+	(*EnvVar)(nil),           // 48: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 49: volley.v1.JobSpec
+	(LogStream)(0),           // 50: volley.v1.LogStream
+	(*LogQuery)(nil),         // 51: volley.v1.LogQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
-	12, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
-	14, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	37, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	13, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
+	15, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
+	38, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	8,  // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	7,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
-	11, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
+	12, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	10, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	38, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	39, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	39, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	40, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	40, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	41, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
 	0,  // 13: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 14: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	9,  // 15: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	21, // 16: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	41, // 17: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	42, // 18: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	13, // 19: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	6,  // 20: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 21: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	43, // 22: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	15, // 23: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	16, // 24: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	30, // 25: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	31, // 26: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	32, // 27: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	34, // 28: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	35, // 29: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	29, // 30: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	21, // 31: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	19, // 32: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	44, // 33: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	18, // 34: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 35: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	45, // 36: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	46, // 37: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	20, // 38: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	22, // 39: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	26, // 40: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	47, // 41: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	28, // 42: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	48, // 43: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	47, // 44: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	33, // 45: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	16, // 46: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	49, // 47: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	49, // 48: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	50, // 49: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	49, // 50: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 51: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	25, // 52: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	23, // 53: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	17, // 54: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	27, // 55: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	24, // 56: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	54, // [54:57] is the sub-list for method output_type
-	51, // [51:54] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	11, // 16: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	22, // 17: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	42, // 18: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	43, // 19: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	14, // 20: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	6,  // 21: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	4,  // 22: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	44, // 23: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	16, // 24: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	17, // 25: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	31, // 26: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	32, // 27: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	33, // 28: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	35, // 29: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	36, // 30: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	30, // 31: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	22, // 32: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	20, // 33: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	45, // 34: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	19, // 35: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 36: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	46, // 37: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	47, // 38: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	21, // 39: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	23, // 40: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	27, // 41: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	48, // 42: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	29, // 43: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	49, // 44: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	48, // 45: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	34, // 46: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	17, // 47: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	50, // 48: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	50, // 49: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	51, // 50: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	50, // 51: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 52: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	26, // 53: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	24, // 54: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	18, // 55: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	28, // 56: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	25, // 57: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	55, // [55:58] is the sub-list for method output_type
+	52, // [52:55] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4241,13 +4313,14 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_worker_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
