@@ -50,7 +50,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	out := &volleyv1.DescribeJobsResponse{}
 	var jobs []uint64
 	var specs []*volleyv1.JobSpec
-	saving := map[*volleyv1.Child]leasedTask{}
+	running := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
 	var stored storedOutputs
 	mayLackRows := map[*volleyv1.RecordCounts][]state.RowChunk{}
@@ -73,10 +73,8 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.add(j, d.Child)
-				if j.Spec.GetCheckpoint() != nil {
-					if l := st.Running(j, index); l != nil {
-						saving[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
-					}
+				if l := st.Running(j, index); l != nil {
+					running[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
 				}
 			}
 			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" && !d.Job.GetHidden() {
@@ -104,8 +102,11 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	for counts, chunks := range mayLackRows {
 		counts.HasRows = containsRow(ctx, jd.outputs.blobs, chunks)
 	}
-	for c, h := range saving {
-		c.Saving = jd.workers.Task(h.worker, h.ref).Saving
+	for c, h := range running {
+		now := jd.workers.Task(h.worker, h.ref)
+		if c.Saving = now.Saving; now.Interim.GetOutput() != "" {
+			c.Output, c.Metric = now.Interim.GetOutput(), now.Interim.Metric
+		}
 	}
 	if len(out.Jobs) == 1 && out.Jobs[0].GetChild() != nil {
 		jd.findWorkdirs(ctx, out.Jobs[0].Child, specs[0].GetWorkdir(), places)

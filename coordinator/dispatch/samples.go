@@ -186,12 +186,15 @@ type TaskActivity struct {
 	GPUMemoryBytes *int64
 	// Saving is set for tasks with checkpoints.
 	Saving *volleyv1.Saving
+	// Interim is what it has reported so far. It must not be changed.
+	Interim *volleyv1.InterimResult
 }
 
 // Bounds on the task samples kept for one worker.
 const (
-	maxTasks    = 4096
-	maxTaskKeep = 10 * time.Minute
+	maxTasks        = 4096
+	maxTaskKeep     = 10 * time.Minute
+	maxInterimBytes = 2 << 10
 )
 
 // taskSample stores each measurement plus 1; 0 means not measured.
@@ -201,6 +204,7 @@ type taskSample struct {
 	gpuMilli, gpuMib uint32
 	// Of tasks with checkpoints.
 	savedAt, unsavedMib, saveSeconds, trouble uint32
+	interim                                   *volleyv1.InterimResult
 }
 
 // updateTasks applies one message. A malformed one is rejected as a whole.
@@ -213,6 +217,10 @@ func (s *samples) updateTasks(m *volleyv1.TaskSamples, now time.Time) error {
 		if len(c) != 0 && len(c) != n {
 			return fmt.Errorf("samples of %d tasks: a column has %d", n, len(c))
 		}
+	}
+	interim := m.GetInterimResult()
+	if len(interim) != 0 && len(interim) != n {
+		return fmt.Errorf("samples of %d tasks: %d interim results", n, len(interim))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,12 +244,16 @@ func (s *samples) updateTasks(m *volleyv1.TaskSamples, now time.Time) error {
 		if s.tasks == nil {
 			s.tasks = make(map[TaskRef]taskSample)
 		}
-		s.tasks[ref] = taskSample{
+		sample := taskSample{
 			until: until, cpu: at(m.GetCpuMilli(), row), mib: at(m.GetMemoryMib(), row),
 			gpuMilli: at(m.GetGpuUtilizationMilli(), row), gpuMib: at(m.GetGpuMemoryMib(), row),
 			savedAt: at(m.GetSavedAt(), row), unsavedMib: at(m.GetUnsavedMib(), row), saveSeconds: at(m.GetSaveSeconds(), row),
 			trouble: at(m.GetStoreTrouble(), row),
 		}
+		if len(interim) > 0 && len(interim[row].GetOutput()) <= maxInterimBytes {
+			sample.interim = interim[row]
+		}
+		s.tasks[ref] = sample
 	}
 	return nil
 }
@@ -261,7 +273,7 @@ func (t *taskSample) activity() TaskActivity {
 		v := min(int64(mib-1), math.MaxInt64>>20) << 20
 		return &v
 	}
-	return TaskActivity{milli(t.cpu), bytes(t.mib), milli(t.gpuMilli), bytes(t.gpuMib), t.saving()}
+	return TaskActivity{milli(t.cpu), bytes(t.mib), milli(t.gpuMilli), bytes(t.gpuMib), t.saving(), t.interim}
 }
 
 func (t *taskSample) saving() *volleyv1.Saving {

@@ -523,7 +523,10 @@ func (s *Slot) setDeviceEnv(t *Task, visible devices.Assignment, hasHidden bool)
 }
 
 // setSocketTask lets the task take permits on its socket and, if it is a rank, start programs on other nodes.
-func (s *Slot) setSocketTask(t *Task) { s.sock.SetTask(s.p.asker(t), s.p.remoteShellOf(t)) }
+func (s *Slot) setSocketTask(t *Task) {
+	s.sock.SetTask(s.p.asker(t), s.p.remoteShellOf(t))
+	t.socket.Store(s.sock)
+}
 
 // externalFiles yields the files and directories of the machine that the task uses in place.
 func (s *Slot) externalFiles(c *execution) iter.Seq[string] {

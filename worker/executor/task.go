@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/worker/proctree"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
+	"github.com/volley-batch/volley/worker/tasksocket"
 )
 
 // ErrStoppedBeforeStart is the error of a task that was stopped while it waited to start.
@@ -67,6 +68,8 @@ type Task struct {
 	started atomic.Bool
 	pid     atomic.Int64                // of the first process; 0: unknown, or there is none
 	saver   atomic.Pointer[saver.Saver] // nil: the task has no checkpoints
+	// socket is that of its slot, once the task has it.
+	socket atomic.Pointer[tasksocket.Socket]
 
 	mu      sync.Mutex
 	stopped bool
@@ -90,6 +93,7 @@ func (t *Task) Reset() {
 		t.pid.Store(0)
 		t.saver.Store(nil)
 	}
+	t.socket.Store(nil)
 	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
@@ -137,7 +141,15 @@ func (t *Task) HasStarted() bool { return t.started.Load() }
 
 // Sample describes the task to the sampler of resource usage.
 func (t *Task) Sample() tasksample.Task {
-	return tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
+	sample := tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
+	if socket := t.socket.Load(); socket != nil {
+		metric := t.Spec.GetMetric().GetName()
+		sample.Interim = func() tasksample.InterimResult {
+			r := socket.Interim(metric)
+			return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
+		}
+	}
+	return sample
 }
 
 // Stop asks the task to stop within the job's grace period. It does not block, and only the first call counts.

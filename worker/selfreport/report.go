@@ -186,6 +186,28 @@ func (m *Report) MergeLine(line []byte) error {
 	return err
 }
 
+// maxInterim limits the output of an interim summary, in bytes: a worker sends those of all its tasks again and again.
+const maxInterim = 2 << 10
+
+// Interim returns what has been reported so far, without remarks, and leaves the report as it is.
+func (m *Report) Interim(metric string) (r Summary) {
+	if m.object.Empty() {
+		return r
+	}
+	if metric != "" {
+		r.Metric, r.HasMetric, _ = m.object.Metric(metric) // Finish remarks on it
+	}
+	if r.Output = m.object.Append(nil); len(r.Output) <= maxInterim {
+		return r
+	}
+	shrunk, _, err := results.Parse(r.Output)
+	if r.Output = nil; err == nil {
+		shrunk.Shrink(maxInterim)
+		r.Output = shrunk.Append(nil)
+	}
+	return r
+}
+
 // maxRemarks bounds the remarks on one task.
 const maxRemarks = 3
 

@@ -135,3 +135,23 @@ func TestMergeSubfolderFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestInterimLeavesTheReportWhole(t *testing.T) {
+	t.Parallel()
+	var m Report
+	if got := m.Interim("loss"); got.Output != nil || got.HasMetric {
+		t.Errorf("before any line: %+v", got)
+	}
+	long := strings.Repeat("x", 2*maxInterim)
+	for _, line := range []string{`{"metrics":{"loss":0.9}}`, `{"metrics":{"loss":0.25},"result":{"text":"` + long + `"}}`} {
+		if err := m.MergeLine([]byte(line)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := m.Interim("loss"); string(got.Output) != `{"metrics":{"loss":0.25},"text":null}` || got.Metric != 0.25 {
+		t.Errorf("interim: %s, metric %v", got.Output, got.Metric)
+	}
+	if got := m.Finish("loss"); !strings.Contains(string(got.Output), long) || got.Remarks != "" {
+		t.Errorf("finished: %d bytes, remarks %q", len(got.Output), got.Remarks)
+	}
+}

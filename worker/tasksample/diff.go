@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxRows limits the tasks in one message, and with that a node's traffic to about a kilobyte per second.
+	// maxRows limits the tasks in one message, and with that a node's traffic to about a kilobyte per second,
+	// beside what the tasks report.
 	maxRows = 40
 	// validFor is how long the coordinator shows the figures of a task. They are sent again after half
 	// of that, if there is room.
@@ -77,6 +78,11 @@ func (d *Diff) next(samples []sample, now time.Time) *volleyv1.TaskSamples {
 		m.UnsavedMib = appendSparse(m.UnsavedMib, n, r.unsavedMiB)
 		m.SaveSeconds = appendSparse(m.SaveSeconds, n, r.saveSeconds)
 		m.StoreTrouble = appendSparse(m.StoreTrouble, n, uint64(r.storeTrouble))
+	}
+	if slices.ContainsFunc(due, func(r row) bool { return r.interim != InterimResult{} }) {
+		for _, r := range due {
+			m.InterimResult = append(m.InterimResult, r.interim.proto())
+		}
 	}
 	return m
 }

@@ -27,6 +27,22 @@ type figures struct {
 	// savedAt is in Unix seconds. saveSeconds is how long the upload of unsavedMiB would take.
 	savedAt, unsavedMiB, saveSeconds uint64
 	storeTrouble                     volleyv1.StoreTrouble
+	interim                          InterimResult
+}
+
+// InterimResult is a volleyv1.InterimResult that can be compared.
+type InterimResult struct {
+	Output    string
+	Metric    float64
+	HasMetric bool
+}
+
+func (r InterimResult) proto() *volleyv1.InterimResult {
+	p := &volleyv1.InterimResult{Output: r.Output}
+	if r.HasMetric {
+		p.Metric = &r.Metric
+	}
+	return p
 }
 
 // setSaving sets the figures of a task with checkpoints.
@@ -62,7 +78,7 @@ func (f *figures) setGPU(c *gpu.Current) {
 // differsVisibly reports whether a figure has appeared or disappeared, or has changed by at least 2
 // percent and by at least its own minimum step.
 func (f *figures) differsVisibly(now *figures) bool {
-	if f.savedAt != now.savedAt || f.storeTrouble != now.storeTrouble {
+	if f.savedAt != now.savedAt || f.storeTrouble != now.storeTrouble || f.interim != now.interim {
 		return true
 	}
 	for _, c := range [...]struct{ was, is, leastStep uint64 }{

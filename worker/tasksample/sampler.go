@@ -29,6 +29,8 @@ type Task struct {
 	PID int
 	// Saving is nil for a task without checkpoints.
 	Saving *saver.Status
+	// Interim returns what it has reported so far. It is nil for a task without a socket.
+	Interim func() InterimResult
 }
 
 // waitsForStore says that the task cannot start because the store of its checkpoints does not work.
@@ -149,6 +151,9 @@ func (s *Sampler) measure(tasks []Task, at time.Time) (samples []sample) {
 			memoryMiB: sum.pages*uint64(os.Getpagesize())>>20 + 1,
 		}
 		f.setSaving(t.Saving)
+		if t.Interim != nil {
+			f.interim = t.Interim()
+		}
 		if g, ok := slices.BinarySearchFunc(gpus, t.Key, func(c gpu.Current, k gpu.Key) int { return compareKeys(c.Task.Key, k) }); ok {
 			f.setGPU(&gpus[g])
 		}

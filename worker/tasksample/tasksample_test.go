@@ -118,6 +118,11 @@ func TestDiff(t *testing.T) {
 	if m := next(saved, row(2, 1, 22, 255, 1026)); len(m.GetLeaseId()) != 1 || m.GetSavedAt()[0] != 1001 || m.GetUnsavedMib()[0] != 3 || m.GetSaveSeconds()[0] != 3 {
 		t.Errorf("one was saved: %v", m)
 	}
+	reported := row(2, 1, 22, 255, 1026)
+	reported.interim = InterimResult{Output: `{"loss":0.5}`, Metric: 0.5, HasMetric: true}
+	if m := next(saved, reported); len(m.GetInterimResult()) != 1 || m.GetLeaseId()[0] != 2 || m.GetInterimResult()[0].GetMetric() != 0.5 {
+		t.Errorf("one has reported: %v", m)
+	}
 	var never figures
 	if never.setSaving(&saver.Status{}); never != (figures{unsavedMiB: 1}) {
 		t.Errorf("saved never, and nothing to send: %+v", never)

@@ -142,6 +142,13 @@ func (s *Socket) SetSession(session *warm.Session) {
 	s.session = session
 }
 
+// Interim returns what the current task has reported so far. It may be called from any goroutine.
+func (s *Socket) Interim(metric string) selfreport.Summary {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.report.Interim(metric)
+}
+
 // TakeReport is End for a warm program, which goes on to the next task.
 func (s *Socket) TakeReport(r *selfreport.Report) {
 	s.mu.Lock()
