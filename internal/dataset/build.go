@@ -33,6 +33,8 @@ const maxShardSizes = 1 << 20
 // limits: zero is the default; with a negative value nothing is within the limit.
 type BuildOptions struct {
 	Head table.Head
+	// Sheet is table.Options.Sheet.
+	Sheet string
 	// Partitions: directories such as year=2024 give the rows of their files a field.
 	Partitions bool
 
@@ -94,11 +96,11 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 
 // tableOptions says how the files are read. isTable is false if they are the records.
 func tableOptions(m *volleyv1.Map, more BuildOptions, pattern bool) (o table.Options, isTable bool, err error) {
-	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], m.GetFormat())), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding(), Head: more.Head}
+	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], m.GetFormat())), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding(), Head: more.Head, Sheet: more.Sheet}
 	const noTable = "each file is a record, and is not read as a table; write `format: csv` for the rows of all files"
 	switch isTable = m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES && (o.Format != table.Auto || !pattern); {
 	case isTable && o.Format < 0:
-		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet or files", Offset: -1}
+		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet, xlsx or files", Offset: -1}
 	case !isTable && o.Delimiter != "":
 		err = &sharding.Error{Path: "map.delimiter", Value: o.Delimiter, Msg: noTable, Offset: -1}
 	case !isTable && o.Encoding != "":
@@ -107,6 +109,8 @@ func tableOptions(m *volleyv1.Map, more BuildOptions, pattern bool) (o table.Opt
 		err = &sharding.Error{Path: "map.header", Msg: noTable, Offset: -1}
 	case !isTable && o.Head.Skip > 0:
 		err = &sharding.Error{Path: "map.skip", Msg: noTable, Offset: -1}
+	case !isTable && o.Sheet != "":
+		err = &sharding.Error{Path: "map.sheet", Value: o.Sheet, Msg: "each file is a record, and is not read as a table; write `format: xlsx` for the rows of all files", Offset: -1}
 	case !isTable && more.Partitions:
 		err = &sharding.Error{Path: "map.partitions", Msg: noTable, Offset: -1}
 	}
@@ -139,7 +143,8 @@ func (b *builder) list() (pattern bool, err error) {
 	format, isMarker := b.m.GetFormat(), markerFilter(b.at.dir, over)
 	hasRows := format != volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && format != volleyv1.MapFormat_MAP_FORMAT_FILES
 	add := func(f listedFile) {
-		if hasRows && isMarker(f.name) {
+		isLock := format == volleyv1.MapFormat_MAP_FORMAT_XLSX && strings.HasPrefix(filepath.Base(f.name), "~$") // of a workbook that is open in Excel
+		if hasRows && isMarker(f.name) || isLock {
 			return
 		}
 		b.found.add(f)
@@ -226,6 +231,7 @@ func (b *builder) countRecord(size uint32) error {
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
+	b.warnings = warnOfLFSPointers(b.at, &b.found)
 	var contents []uint64
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
 		var err error

@@ -18,6 +18,7 @@ var mapFormats = [...]volleyv1.MapFormat{
 	table.JSONLines: volleyv1.MapFormat_MAP_FORMAT_JSONL,
 	table.JSON:      volleyv1.MapFormat_MAP_FORMAT_JSON,
 	table.Parquet:   volleyv1.MapFormat_MAP_FORMAT_PARQUET,
+	table.Workbook:  volleyv1.MapFormat_MAP_FORMAT_XLSX,
 }
 
 // fileColumns are the parameters of a record that is a file.

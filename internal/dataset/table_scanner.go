@@ -40,8 +40,8 @@ type tableScanner struct {
 
 // copiedFile is a file in a blob.
 type copiedFile struct {
-	copy   int // see tableFile
-	offset int64
+	copy         int // see tableFile
+	offset, size int64
 }
 
 func (s *tableScanner) scanAll() error {
@@ -86,6 +86,7 @@ func (s *tableScanner) scanAll() error {
 		return overError(s.m.GetOver(), "%v", err)
 	}
 	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
+	s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err
@@ -110,9 +111,14 @@ func (s *tableScanner) addPartitionColumns() error {
 }
 
 // copyFiles copies the files of a small table to blobs; for a large one it returns nil. Records are then
-// read from the copies, which so cannot differ from what was indexed.
+// read from the copies, which so cannot differ from what was indexed. The copy of a workbook is its sheet
+// as JSON lines, so that no worker has to unpack it.
 func (s *tableScanner) copyFiles() ([]copiedFile, error) {
-	if s.bytes > limitOr(s.o.CopyBytes, maxCopyBytes) {
+	areWorkbooks := s.options.IsWorkbook(s.found.at(0).name) // several files have a format
+	if limit := limitOr(s.o.CopyBytes, maxCopyBytes); s.bytes > limit {
+		if areWorkbooks {
+			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
+		}
 		return nil, nil
 	}
 	copies := make([]copiedFile, s.found.n)
@@ -123,7 +129,12 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 		copies[i] = copiedFile{copy: len(s.data.GetCopies()) + 1, offset: s.blobs.size - s.blobs.from}
 		content, err := s.at.open(s.ctx, f)
 		if err == nil {
-			_, err = io.CopyBuffer(s.blobs, io.NewSectionReader(content, 0, f.size), buf)
+			if areWorkbooks {
+				copies[i].size, err = s.copySheet(table.Source{Name: s.at.label(f), Data: content, Size: f.size})
+			} else {
+				copies[i].size = f.size
+				_, err = io.CopyBuffer(s.blobs, io.NewSectionReader(content, 0, f.size), buf)
+			}
 			_ = content.Close() // opened for reading
 		}
 		if err != nil {
@@ -133,7 +144,29 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 			s.data.Copies = append(s.data.Copies, s.blobs.endBlob())
 		}
 	}
+	if areWorkbooks {
+		s.options = table.Options{Format: table.JSONLines}
+	}
 	return copies, nil
+}
+
+// copySheet writes the records of a workbook to the current blob, and returns their size in bytes.
+func (s *tableScanner) copySheet(src table.Source) (int64, error) {
+	records, warnings, err := table.ReadSheet(src, s.options)
+	if err != nil {
+		return 0, err
+	}
+	s.addWarnings(warnings)
+	n, err := s.blobs.Write(records)
+	return int64(n), err
+}
+
+func (s *tableScanner) addWarnings(warnings []table.Warning) {
+	for _, w := range warnings {
+		if len(s.warnings) < maxWarnings && !slices.ContainsFunc(s.warnings, func(other table.Warning) bool { return other.Msg == w.Msg }) {
+			s.warnings = append(s.warnings, w)
+		}
+	}
 }
 
 // guessDelimiter chooses one delimiter for all files of a table without a header. Mostly the first file decides.
@@ -161,6 +194,7 @@ func (s *tableScanner) withFile(i int, copies []copiedFile, use func(table.Sourc
 	var copied copiedFile
 	if copies != nil {
 		copied = copies[i]
+		f.size, src.Size = copied.size, copied.size
 		src.Data = io.NewSectionReader(s.blobs.byDigest[string(s.data.GetCopies()[copied.copy-1])], copied.offset, f.size)
 		f.modTime, f.etag = 0, "" // the same content gives the same index
 	} else {
@@ -195,11 +229,7 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 	if err := s.addColumns(src.Name, r); err != nil {
 		return err
 	}
-	for _, w := range r.Warnings() {
-		if len(s.warnings) < maxWarnings && !slices.ContainsFunc(s.warnings, func(other table.Warning) bool { return other.Msg == w.Msg }) {
-			s.warnings = append(s.warnings, w)
-		}
-	}
+	s.addWarnings(r.Warnings())
 	if t.records = s.data.GetRecords() - t.first; t.records == 0 {
 		return nil
 	}

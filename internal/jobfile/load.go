@@ -204,7 +204,7 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // loadMap reads the data set of a map, and checks the placeholders against its
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
-	options := dataset.BuildOptions{Head: tableHead(root.get("map"))}
+	options := dataset.BuildOptions{Head: tableHead(root.get("map")), Sheet: sheetName(root.get("map"))}
 	if n := root.get("map").get("partitions"); n != nil {
 		options.Partitions = n.b
 	}
@@ -335,7 +335,7 @@ func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, er
 	}
 	options := tableOptions(root.get("sweep"))
 	if options.Format == table.Auto && options.Delimiter == "" && table.DetectFormat(abs) == table.Auto {
-		l.report.errorf(n, path, "call it .csv, .tsv, .jsonl, .json or .parquet, or add `format: csv`", "%s: the name %s does not say its format", path, n.describe())
+		l.report.errorf(n, path, "call it .csv, .tsv, .jsonl, .json, .parquet or .xlsx, or add `format: csv`", "%s: the name %s does not say its format", path, n.describe())
 		return nil, nil
 	}
 	info, err := os.Stat(abs)

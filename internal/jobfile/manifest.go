@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -29,8 +30,8 @@ func ToManifest(ctx context.Context, l *Loaded) error {
 	switch {
 	case m.GetServe(), m.GetOnError() != 0, m.GetDelimiter() != "", m.GetEncoding() != "":
 		return errors.New("that version has no serve, onError, delimiter or encoding")
-	case remote.IsURL(m.GetOver()), old.Format > volleyv1.MapFormat_MAP_FORMAT_FILES:
-		return errors.New("that version reads no S3, Parquet or JSON lists")
+	case remote.IsURL(m.GetOver()), old.Format > volleyv1.MapFormat_MAP_FORMAT_FILES, table.DetectFormat(m.GetOver()) == table.Workbook:
+		return errors.New("that version reads no S3, Parquet or JSON lists, and no workbooks")
 	}
 	manifest, err := sharding.BuildManifest(ctx, spec.GetSubmitDir(), old)
 	if err != nil {

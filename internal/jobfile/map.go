@@ -14,7 +14,7 @@ import (
 var mapFields = []field[*volleyv1.Map]{
 	{
 		key: "over", typ: "path or glob", def: "required",
-		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`.",
+		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`.",
 		example: "over: data/*.jpg",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
 			s, ok := d.text(n, path)
@@ -31,12 +31,12 @@ var mapFields = []field[*volleyv1.Map]{
 		},
 	},
 	{
-		key: "format", typ: "auto | lines | csv | tsv | jsonl | json | parquet | files", def: "auto",
-		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet: the columns. jsonl, json (a list of objects): the top-level keys. files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
+		key: "format", typ: "auto | lines | csv | tsv | jsonl | json | parquet | xlsx | files", def: "auto",
+		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet, xlsx: the columns. jsonl, json (a list of objects): the top-level keys. files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
-			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "files"}, []volleyv1.MapFormat{
+			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "xlsx", "files"}, []volleyv1.MapFormat{
 				volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED, volleyv1.MapFormat_MAP_FORMAT_LINES, volleyv1.MapFormat_MAP_FORMAT_CSV, volleyv1.MapFormat_MAP_FORMAT_TSV,
-				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_FILES,
+				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_XLSX, volleyv1.MapFormat_MAP_FORMAT_FILES,
 			})
 		},
 	},
@@ -85,6 +85,10 @@ var mapFields = []field[*volleyv1.Map]{
 	{
 		key: "skip", typ: "integer", def: "0", doc: "The number of lines above the table, such as titles.", example: "skip: 2",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { checkSkip(d, n, path) },
+	},
+	{
+		key: "sheet", typ: "name", def: "the first", doc: "The sheet of an Excel workbook.", example: "sheet: Samples",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.text(n, path) },
 	},
 	{
 		key: "partitions", typ: "true | false", def: "false", example: "partitions: true",

@@ -62,7 +62,7 @@ func describeOtherFile(name string, src []byte, root *node) (what, hint string) 
 		return "a Snakefile", fmt.Sprintf("`volley run -- snakemake --cores all --snakefile %s` runs it as one task; or write a job file for each rule, with `dependsOn`", file)
 	case base == "Makefile" || base == "makefile" || ext == ".mk":
 		return "a makefile", fmt.Sprintf("`volley run -- make -f %s` runs it", file)
-	case slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, ext):
+	case slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet", ".xlsx"}, ext):
 		return "a table", fmt.Sprintf("for one task per row, write a job file with `command: [program, \"{column}\"]` and `map: {over: %s}`", flowWord(name))
 	case program != "":
 		return "a program", fmt.Sprintf("`volley run -- %s %s` runs it; for many tasks, name it in the `command` of a job file", program, file)

@@ -52,7 +52,7 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) { s.Exclude = d.expression(n, path) },
 	},
 	{
-		key: "file", typ: "path", doc: "For file: a table (.csv, .tsv, .jsonl, .json or .parquet, also with .gz or .zst), one point in each row, at most 1,000,000 rows and 256 columns. It is read at submit.", example: "file: points.csv",
+		key: "file", typ: "path", doc: "For file: a table (.csv, .tsv, .jsonl, .json, .parquet or .xlsx; text also with .gz or .zst), one point in each row, at most 1,000,000 rows and 256 columns. It is read at submit.", example: "file: points.csv",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
 			if s, ok := d.text(n, path); ok && s == "" {
 				d.errorf(n, path, "", "%s is empty", path)
@@ -81,17 +81,21 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		key: "skip", typ: "integer", def: "0", doc: "For file: as in `map`.", example: "skip: 2",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) { checkSkip(d, n, path) },
 	},
+	{
+		key: "sheet", typ: "name", def: "the first", doc: "For file: the sheet of an Excel workbook.", example: "sheet: Runs",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) { d.text(n, path) },
+	},
 }
 
 var (
-	tableFormatWords = []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet"}
-	tableFormats     = []table.Format{table.Auto, table.Lines, table.CSV, table.TSV, table.JSONLines, table.JSON, table.Parquet}
+	tableFormatWords = []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "xlsx"}
+	tableFormats     = []table.Format{table.Auto, table.Lines, table.CSV, table.TSV, table.JSONLines, table.JSON, table.Parquet, table.Workbook}
 )
 
 // tableOptions returns what a valid `sweep` says about its file. The spec has
 // the rows only.
 func tableOptions(sweep *node) table.Options {
-	o := table.Options{Head: tableHead(sweep)}
+	o := table.Options{Head: tableHead(sweep), Sheet: sheetName(sweep)}
 	if n := sweep.get("format"); n != nil {
 		o.Format = tableFormats[slices.Index(tableFormatWords, n.text)]
 	}
@@ -128,7 +132,7 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 		}
 	}
 	if sw.Sampler != volleyv1.Sampler_SAMPLER_FILE && n.get("file") == nil {
-		for _, key := range []string{"format", "delimiter", "encoding", "header", "skip"} {
+		for _, key := range []string{"format", "delimiter", "encoding", "header", "skip", "sheet"} {
 			refuse(key, "it describes the table of `sampler: file`; a parameter belongs under `params`")
 		}
 	}

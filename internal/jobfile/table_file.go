@@ -54,6 +54,15 @@ type columnCell struct {
 // readPointsFile returns the rows of a file, which may be none. An error is a
 // *table.Error or that of ctx.
 func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*volleyv1.Table, []table.Warning, error) {
+	var warnings []table.Warning
+	if o.IsWorkbook(src.Name) {
+		records, ofSheet, err := table.ReadSheet(src, o)
+		if err != nil {
+			return nil, nil, err
+		}
+		src.Data, src.Size = bytes.NewReader(records), int64(len(records))
+		o, warnings = table.Options{Format: table.JSONLines}, ofSheet
+	}
 	r, err := table.Open(src, o)
 	if err != nil {
 		return nil, nil, err
@@ -68,7 +77,7 @@ func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*vo
 		record, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			points, err := t.finish()
-			return points, append(r.Warnings(), t.warnings...), err
+			return points, slices.Concat(warnings, r.Warnings(), t.warnings, table.WarnOfResultColumns(src.Name, t.build.columns)), err
 		}
 		if err != nil {
 			return nil, nil, err

@@ -52,3 +52,11 @@ func tableHead(section *node) (h table.Head) {
 	}
 	return h
 }
+
+// sheetName returns the `sheet` of a valid `map` or `sweep`; "" if it has none.
+func sheetName(section *node) string {
+	if n := section.get("sheet"); n != nil {
+		return n.text
+	}
+	return ""
+}

@@ -19,13 +19,14 @@ const (
 	JSONLines
 	JSON // a list of objects
 	Parquet
+	Workbook // of Excel; no dialect has it, see ReadSheet
 )
 
 func (f Format) String() string {
-	if f < Auto || f > Parquet {
+	if f < Auto || f > Workbook {
 		return "unknown"
 	}
-	return [...]string{"auto", "lines", "CSV", "TSV", "JSON lines", "JSON", "Parquet"}[f]
+	return [...]string{"auto", "lines", "CSV", "TSV", "JSON lines", "JSON", "Parquet", "Excel"}[f]
 }
 
 func (f Format) isDelimited() bool { return f == CSV || f == TSV }
@@ -33,12 +34,8 @@ func (f Format) isDelimited() bool { return f == CSV || f == TSV }
 // DetectFormat returns the format that a file's name says, whatever its case and
 // before a suffix of compression; Auto if it says nothing.
 func DetectFormat(name string) Format {
-	name = strings.ToLower(name)
-	switch ext := path.Ext(name); ext {
-	case ".gz", ".gzip", ".bgz", ".zst", ".zstd":
-		name = strings.TrimSuffix(name, ext)
-	}
-	switch path.Ext(name) {
+	name, _ = CutCompression(name)
+	switch strings.ToLower(path.Ext(name)) {
 	case ".csv":
 		return CSV
 	case ".tsv", ".tab":
@@ -49,6 +46,20 @@ func DetectFormat(name string) Format {
 		return JSON
 	case ".parquet", ".parq", ".pq":
 		return Parquet
+	case ".xlsx", ".xlsm":
+		return Workbook
 	}
 	return Auto
+}
+
+// CutCompression returns a file's name without a suffix of compression, and the method that this names:
+// "gzip", "zstd", or "" if there is none.
+func CutCompression(name string) (rest, method string) {
+	switch ext := path.Ext(name); strings.ToLower(ext) {
+	case ".gz", ".gzip", ".bgz":
+		return strings.TrimSuffix(name, ext), gzipped.String()
+	case ".zst", ".zstd":
+		return strings.TrimSuffix(name, ext), zstandard.String()
+	}
+	return name, ""
 }

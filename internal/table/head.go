@@ -143,8 +143,8 @@ func readJSONHead(t *textReader) error {
 	case named == JSON && isColumnsOfPandas(t.in.unread()):
 		return t.errorAfter(nil, "this is one object with a table's columns, as pandas writes by default, and not a list of records",
 			`write it with to_json(orient="records"); if it is one record, write `+"`format: jsonl`")
-	case named == JSON:
-		warnOfPandasObject(t)
+	case c == '{':
+		return checkFirstObject(t, at, named)
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func readHeader(t *textReader, o Options, delimiter byte) error {
 	d.maxCells = max(len(cells), s.paddedCells(len(cells)))
 	d.columns = min(len(cells), max(d.minCells, s.lastFilledColumn()))
 	t.header = d.header
-	t.findsTotals = true
+	t.findsTotals, t.findsEscapes = true, true
 	warnOfHeader(t, s, cells)
 	warnOfSpaces(t, s, cells)
 	return nil

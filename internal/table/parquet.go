@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 const (
@@ -43,8 +44,9 @@ func notParquet(name string, head []byte) error {
 // parquetReader writes the rows of a Parquet file as JSON. A mark is the number
 // of a row, from 0.
 type parquetReader struct {
-	name   string
-	names  []string // of the columns
+	src    Source
+	layout []format.RowGroup // where the pages of groups are
+	names  []string          // of the columns
 	root   *parquetNode
 	groups []parquet.RowGroup
 	ends   []int64 // for each group, the rows up to its end
@@ -59,7 +61,7 @@ type parquetReader struct {
 }
 
 func openParquet(src Source) (p *parquetReader, err error) {
-	p = &parquetReader{name: src.Name, group: -1}
+	p = &parquetReader{src: src, group: -1}
 	defer p.recoverTo(&err)
 	f, err := parquet.OpenFile(src, src.Size,
 		parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(32<<10))
@@ -72,7 +74,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	for _, c := range p.root.children {
 		p.names = append(p.names, c.name)
 	}
-	p.groups = f.RowGroups()
+	p.groups, p.layout = f.RowGroups(), f.Metadata().RowGroups
 	var rows int64
 	for _, g := range p.groups {
 		if g.NumRows() < 0 || rows+g.NumRows() < 0 || len(g.ColumnChunks()) != len(p.root.columns) {
@@ -99,7 +101,7 @@ func (p *parquetReader) recoverTo(err *error) {
 }
 
 func (p *parquetReader) fault(row int64, err error) error {
-	e := &Error{Name: p.name, Line: row, Msg: "read Parquet: " + err.Error()}
+	e := &Error{Name: p.src.Name, Line: row, Msg: "read Parquet: " + err.Error()}
 	if !errors.Is(err, io.EOF) { // which callers take for the end
 		e.Err = err
 	}
@@ -110,7 +112,16 @@ func (p *parquetReader) line() int64   { return p.row }
 func (p *parquetReader) mark() uint64  { return uint64(p.row) }
 func (p *parquetReader) canSeek() bool { return true }
 
-func (p *parquetReader) warned() []Warning { return p.warnings }
+func (p *parquetReader) warned() []Warning {
+	i := slices.IndexFunc(p.root.children, (*parquetNode).hasMixedDecimals)
+	if i < 0 {
+		return p.warnings
+	}
+	return append(slices.Clip(p.warnings), Warning{Error: Error{
+		Name: p.src.Name, Msg: fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.names[i])),
+		Hint: "let the program convert both, as Decimal(str(x)) does, or store the column as DOUBLE or as text",
+	}})
+}
 
 func (p *parquetReader) rows() int64 {
 	if len(p.ends) == 0 {
@@ -121,7 +132,7 @@ func (p *parquetReader) rows() int64 {
 
 func (p *parquetReader) seek(mark uint64) error {
 	if mark > uint64(p.rows()) {
-		return &Error{Name: p.name, Msg: errShrunk.Error()}
+		return &Error{Name: p.src.Name, Msg: errShrunk.Error()}
 	}
 	p.row = int64(mark)
 	return nil
@@ -139,6 +150,7 @@ func (p *parquetReader) next() (record []byte, err error) {
 		p.at = p.ends[group] - p.groups[group].NumRows()
 		for i, chunk := range p.groups[group].ColumnChunks() {
 			p.root.columns[i].reset(chunk.Pages())
+			p.root.columns[i].nullPages = newNullPages(p.src, &p.layout[group].Columns[i].MetaData)
 		}
 	}
 	if p.at < p.row {

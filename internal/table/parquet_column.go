@@ -13,12 +13,17 @@ var errShortColumn = errors.New("a column ends before its row group")
 
 // parquetColumn is a position in the values of a leaf column of one row group.
 type parquetColumn struct {
-	repeated bool // a row may have several values
-	pages    parquet.Pages
-	page     parquet.Page
-	reader   parquet.ValueReader // of page; nil at its end
-	values   []parquet.Value     // read and not consumed; they point into page
-	buffer   [64]parquet.Value
+	// The highest levels of its values. With repetition, a row may have several.
+	repetition, definition int
+
+	pages parquet.Pages
+	// pagesRead counts the data pages since reset, for nullPages.
+	pagesRead int
+	nullPages nullPages
+	page      parquet.Page
+	reader    parquet.ValueReader // of page; nil at its end
+	values    []parquet.Value     // read and not consumed; they point into page
+	buffer    [64]parquet.Value
 }
 
 // reset starts over with other pages, or none.
@@ -27,7 +32,7 @@ func (c *parquetColumn) reset(pages parquet.Pages) {
 	if c.pages != nil {
 		_ = c.pages.Close() // frees a buffer
 	}
-	c.pages = pages
+	c.pages, c.pagesRead = pages, 0
 }
 
 func (c *parquetColumn) release() {
@@ -40,9 +45,14 @@ func (c *parquetColumn) release() {
 func (c *parquetColumn) nextPage() error {
 	c.release()
 	page, err := c.pages.ReadPage()
-	if errors.Is(err, io.EOF) {
-		return errShortColumn
-	} else if err != nil {
+	c.pagesRead++
+	if err != nil {
+		if c.reader = c.nullPages.read(c.pagesRead-1, c.repetition, c.definition); c.reader != nil {
+			return nil
+		}
+		if errors.Is(err, io.EOF) {
+			return errShortColumn
+		}
 		return err
 	}
 	c.page, c.reader = page, page.Values()
@@ -74,12 +84,12 @@ func (c *parquetColumn) drop() { c.values = c.values[1:] }
 // skipRows moves on to the beginning of a later row.
 func (c *parquetColumn) skipRows(rows int64) error {
 	for {
-		if !c.repeated && len(c.values) == 0 && c.reader == nil {
+		if c.repetition == 0 && len(c.values) == 0 && c.reader == nil {
 			if err := c.nextPage(); err != nil {
 				return err
 			}
-			if n := c.page.NumValues(); n <= rows {
-				rows, c.reader = rows-n, nil
+			if c.page != nil && c.page.NumValues() <= rows {
+				rows, c.reader = rows-c.page.NumValues(), nil
 				continue
 			}
 		}

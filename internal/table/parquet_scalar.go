@@ -5,7 +5,9 @@ package table
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
 	"strconv"
@@ -67,6 +69,8 @@ func newScalarWriter(e *format.SchemaElement) scalarWriter {
 		return timeWriter(time.Millisecond, dateAndTime, true)
 	case deprecated.TimestampMicros:
 		return timeWriter(time.Microsecond, dateAndTime, true)
+	case deprecated.Interval:
+		return writeInterval
 	case deprecated.Uint8, deprecated.Uint16, deprecated.Uint32, deprecated.Uint64:
 		return writeUnsigned
 	}
@@ -213,6 +217,24 @@ const dateAndTime = "2006-01-02T15:04:05"
 
 func writeDate(dst []byte, v *parquet.Value) ([]byte, error) {
 	return appendTime(dst, time.Unix(integer(v)*86400, 0), time.DateOnly, false), nil
+}
+
+// writeInterval writes months, days and milliseconds as a duration of ISO 8601, such as P1M2DT90.5S.
+func writeInterval(dst []byte, v *parquet.Value) ([]byte, error) {
+	b := bytesOf(v)
+	if len(b) != 12 {
+		return dst, errors.New("an INTERVAL does not have 12 bytes")
+	}
+	dst = append(dst, `"P`...)
+	for i, unit := range "MD" {
+		if n := binary.LittleEndian.Uint32(b[4*i:]); n > 0 {
+			dst = fmt.Appendf(dst, "%d%c", n, unit)
+		}
+	}
+	if ms := binary.LittleEndian.Uint32(b[8:]); ms > 0 || dst[len(dst)-1] == 'P' {
+		dst = append(strconv.AppendFloat(append(dst, 'T'), float64(ms)/1000, 'f', -1, 64), 'S')
+	}
+	return append(dst, '"'), nil
 }
 
 func timeWriter(unit time.Duration, layout string, utc bool) scalarWriter {

@@ -3,12 +3,15 @@
 package table
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
 )
 
 func testdata(t testing.TB, name string) string {
@@ -76,4 +79,62 @@ func TestParquetRangeIndex(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
+}
+
+func TestParquetIntervalsAndLongDecimals(t *testing.T) {
+	t.Parallel()
+	r, err := Open(source("d.parquet", testdata(t, "intervals.parquet")), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`{"wait":"PT90.5S","share":0.500000000000000000}`, `{"wait":"P14M2D","share":"0.333333333333333333"}`, `{"wait":"PT0S","share":null}`} {
+		if got, err := r.Next(); string(got) != want {
+			t.Errorf("%s, %v; want %s", got, err, want)
+		}
+	}
+	if w := r.Warnings(); len(w) != 1 || !strings.Contains(w[0].Msg, `decimals in "share"`) {
+		t.Errorf("warnings: %v", w)
+	}
+}
+
+// TestParquetPagesWithoutValues takes the compressed nothing out of the pages that are all null, as Java's
+// writer does.
+func TestParquetPagesWithoutValues(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		Score *float64  `parquet:"score,optional"`
+		List  []float64 `parquet:"list,list"`
+	}
+	var file bytes.Buffer
+	w := parquet.NewGenericWriter[row](&file, parquet.Compression(emptyStaysEmpty{&parquet.Snappy}), parquet.DataPageVersion(2), parquet.PageBufferSize(1))
+	var want []string
+	for i := range 6 {
+		page, record := row{}, `{"score":null,"list":[]}`
+		if i%3 == 1 {
+			page, record = row{new(0.5), []float64{1, 2}}, `{"score":0.5,"list":[1.0,2.0]}`
+		}
+		if _, err := w.Write([]row{page, page}); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, record, record)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := parquet.Read[row](bytes.NewReader(file.Bytes()), int64(file.Len())); err == nil {
+		t.Error("the library reads such pages now, so nullPages can go")
+	}
+	got, err := readAll(t, source("d.parquet", file.String()), Options{})
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%v\n%s", err, diff)
+	}
+}
+
+type emptyStaysEmpty struct{ compress.Codec }
+
+func (c emptyStaysEmpty) Encode(dst, src []byte) ([]byte, error) {
+	if len(src) == 0 {
+		return dst[:0], nil
+	}
+	return c.Codec.Encode(dst, src)
 }

@@ -24,6 +24,8 @@ type Options struct {
 	// Encoding is a name at IANA or in Python, such as windows-1252.
 	Encoding string
 	Head     Head
+	// Sheet is the name of one in a workbook. Empty: the first that has a value.
+	Sheet string
 
 	guess   *DelimiterGuess // the file is opened only to be added to it
 	guessed byte            // the delimiter of a file that does not name its own
@@ -64,11 +66,17 @@ type Reader struct {
 
 // Open reads the head of a file. Its format is that of the options, else of its
 // name, else Lines; but Parquet is known by its content, and so is whether JSON
-// is a list or lines.
+// is a list or lines. A workbook is refused: see [Options.IsWorkbook].
 func Open(src Source, o Options) (*Reader, error) {
 	d := &Dialect{Format: o.Format}
 	if d.Format == Auto {
 		d.Format = DetectFormat(src.Name)
+	}
+	if d.Format == Workbook {
+		return nil, &Error{Name: src.Name, Msg: "a workbook cannot be read in place"}
+	}
+	if o.Sheet != "" {
+		return nil, &Error{Name: src.Name, Msg: "`sheet` is for workbooks of Excel", Hint: "remove it, or write `format: xlsx`"}
 	}
 	raw := input{src: src}
 	head, err := raw.head()

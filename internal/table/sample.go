@@ -18,7 +18,7 @@ type sample struct {
 	syntax rowSyntax
 	header sampleRow
 	rows   []sampleRow // up to the first with bad quotes, which has no cells
-	gap    bool        // an empty row follows the header
+	gaps   []int       // the places in rows of those that follow an empty row
 }
 
 type sampleRow struct {
@@ -31,7 +31,7 @@ func takeSample(text []byte, syntax rowSyntax, loneCR bool) sample {
 	s := sample{syntax: syntax}
 	d := Dialect{Format: CSV, syntax: syntax, loneCR: loneCR}
 	t := textReader{d: &d, in: input{buf: text, err: io.EOF}}
-	var afterHeader int64
+	var afterLast int64 // lines up to the end of the last row
 	for len(s.rows) < sampleRows {
 		row, _, err := t.cutRow()
 		if err != nil {
@@ -47,12 +47,14 @@ func takeSample(text []byte, syntax rowSyntax, loneCR bool) sample {
 		r := sampleRow{text: row}
 		r.cells, r.filled = syntax.countCells(row, d.quotesAreText(row))
 		if s.header.cells == 0 {
-			s.header, afterHeader = r, t.passed
+			s.header, afterLast = r, t.passed
 			d.names, d.minCells, d.maxCells = make([]string, min(r.cells, 2)), r.cells, r.cells+1
 			continue
 		}
-		s.gap = s.gap || len(s.rows) == 0 && t.current > afterHeader
-		s.rows = append(s.rows, r)
+		if t.current > afterLast {
+			s.gaps = append(s.gaps, len(s.rows))
+		}
+		s.rows, afterLast = append(s.rows, r), t.passed
 	}
 	return s
 }
@@ -143,11 +145,24 @@ func (s sample) hasRowNames() bool {
 // hasTitle recognizes a spreadsheet with a title in its first cell, given the
 // cells of that row: a whole row of words follows.
 func (s sample) hasTitle(header []string) bool {
-	if s.header.filled != 1 || len(header) < 2 || len(header) == 2 && !s.gap {
+	if s.header.filled != 1 || len(header) < 2 || len(header) == 2 && !s.hasGapBelowHeader() {
 		return false
 	}
 	i := slices.IndexFunc(s.rows, func(r sampleRow) bool { return r.filled > 2 || r.filled == len(header) })
 	return i >= 0 && i+1 < len(s.rows) && s.isWords(s.rows[i])
+}
+
+func (s sample) hasGapBelowHeader() bool { return len(s.gaps) > 0 && s.gaps[0] == 0 }
+
+// hasTitleAboveGap recognizes a title where the cells tell nothing, as above one column of words: up to three
+// lines of one cell, the only empty row, and a row of words with more rows below it.
+func (s sample) hasTitleAboveGap() bool {
+	if len(s.gaps) != 1 || s.gaps[0] > 2 || s.gaps[0]+1 >= len(s.rows) || s.header.filled != 1 {
+		return false
+	}
+	above, header := s.rows[:s.gaps[0]], s.rows[s.gaps[0]]
+	isCaption := func(r sampleRow) bool { return r.filled == 1 && bytes.IndexByte(r.text, ' ') >= 0 }
+	return s.isWords(header) && (len(above) == 0 || isCaption(s.header) && !isCaption(header) && !slices.ContainsFunc(above, func(r sampleRow) bool { return !isCaption(r) }))
 }
 
 // hasGroups recognizes a spreadsheet whose first row has headings over groups of
@@ -197,7 +212,7 @@ func (s sample) hidesTable() bool {
 	}
 	// Lists such as a;b are common in a column, so it takes a header above numbers.
 	return regular && len(table) > 1 && s.isWords(table[0]) &&
-		(s.gap || !slices.ContainsFunc(table[1:min(len(table), 4)], s.isWords))
+		(s.hasGapBelowHeader() || !slices.ContainsFunc(table[1:min(len(table), 4)], s.isWords))
 }
 
 // delimiterIsPunctuation says that every delimiter in the rows, or in the header

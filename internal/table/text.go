@@ -28,6 +28,10 @@ type textReader struct {
 	// if that looks like totals, else 0.
 	findsTotals bool
 	totalsLine  int64
+	// findsEscapes is set like findsTotals, until a cell is a formula behind an apostrophe.
+	findsEscapes bool
+	// warnedOfQuotes is set once quotes of TSV that may join lines were read as text.
+	warnedOfQuotes bool
 
 	// checked: the file has been read whole before, without an error.
 	checked bool
@@ -229,6 +233,11 @@ func (t *textReader) nextRow() ([]byte, error) {
 			t.warn("header", "this row repeats the header, and runs as a record",
 				"if files were joined, remove it, or name them by a glob with `format`; if it is a record, write `header: true`")
 		}
+		if t.findsEscapes && hasEscapedFormula(d.syntax, row) {
+			t.findsEscapes = false
+			t.warn("header", "a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
+				"write results for a program with --raw, or as JSON lines or Parquet; if the apostrophe belongs there, write `header: true`")
+		}
 		if t.totalsLine = 0; t.findsTotals && isTotalsRow(d.syntax, row) {
 			t.totalsLine = t.line()
 		}
@@ -293,6 +302,11 @@ func (t *textReader) cutRow() (row []byte, cells int, err error) {
 	case state == quotesClosed && (!d.syntax.strayQuotes || lines == 1 || t.isOneRow(rest[:end], cells)):
 		return t.consume(end, next, lines), cells, nil
 	case d.syntax.strayQuotes:
+		if state == quotesClosed && d.allowsCells(cells) && !t.checked && !t.warnedOfQuotes {
+			t.warnedOfQuotes = true
+			t.warn("format", fmt.Sprintf("quotes could make %d lines from here on one row, but are read as text, and each line as a row", lines),
+				"if they enclose a cell, write `format: csv`; if not, `format: tsv`")
+		}
 		cells, _ = d.syntax.countCells(rest[:firstEnd], false)
 		return t.consume(firstEnd, firstNext, 1), cells, nil
 	}

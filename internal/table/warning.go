@@ -29,8 +29,6 @@ var (
 	totalsLabel = lazyregexp.New(`^((?i:(grand )?totals?)|Sum|SUM|Summe|Gesamt(ergebnis)?):?["\t,;|]`)
 	// amount is a number as a spreadsheet shows it, with separators and a currency or percent sign.
 	amount = lazyregexp.New(`^[^\pL]*[0-9][^\pL]*$`)
-	// pandasObject is how to_json begins with orient="split" and "table" (pandas 3.1).
-	pandasObject = lazyregexp.New(`^\{"columns":\[.*?\],"(index|data)":\[|^\{"schema":\{"fields":\[`)
 )
 
 // warnOfHeader warns if the row that was just read, with these cells, seems to be no header.
@@ -50,6 +48,9 @@ func warnOfHeader(t *textReader, s sample, header []string) {
 	case len(s.rows) > 1 && s.rows[0].filled > s.header.filled && s.isWords(s.rows[0]) && slices.ContainsFunc(columns, isNamedNumbers):
 		t.warn("header", "this line looks like a title above the table, but is read as its header",
 			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed))
+	case s.hasTitleAboveGap():
+		t.warn("header", "this line looks like a title above the table, but is read as its header",
+			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed+int64(s.gaps[0])))
 	case isLikeRecords(header, columns):
 		t.warn("header", "the first row of the table looks like the others, but is read as its header and does not run", headerHint)
 	case len(header) > 1 && hasUnitsRow(s, columns):
@@ -162,20 +163,25 @@ func isLikeRecords(header []string, columns [][]string) (like bool) {
 	return like
 }
 
+// WarnOfResultColumns warns if the columns are those of `volley results`. Some of them differ after each run of
+// the job that wrote them, and a record that differs in any field runs again.
+func WarnOfResultColumns(file string, columns []string) []Warning {
+	has := func(name string) bool { return slices.Contains(columns, name) }
+	if !has("index") || !has("state") || !has("error") && !has("exitCode") {
+		return nil
+	}
+	msg := `the column "index" of these results moves when a row is added or removed, and all rows below it then run again`
+	if has("reusedFrom") {
+		msg = `the columns "index", "durationMs" and "reusedFrom" of these results change when their job runs again, and their rows then run again here too`
+	}
+	return []Warning{{Error{Name: file, Msg: msg, Hint: "write the file with `volley results --data-only`; if tasks need such columns, write `header: true`"}, "header"}}
+}
+
 // warnOfUnicodeText warns if a file that is read as lines is what Excel saves as "Unicode Text".
 func warnOfUnicodeText(t *textReader) {
 	first, _, _ := bytes.Cut(t.in.unread(), []byte{'\n'})
 	if t.d.encoding == "utf-16le" && bytes.IndexByte(first, '\t') >= 0 {
 		t.warn("format", "this looks like a table with tabs, as Excel saves Unicode Text, but is read as lines",
 			"if it is a table, write `format: tsv`; if not, `format: lines`")
-	}
-}
-
-// warnOfPandasObject warns if a JSON file is a whole table in one object.
-func warnOfPandasObject(t *textReader) {
-	first, rest, _ := bytes.Cut(t.in.unread(), []byte{'\n'})
-	if len(bytes.TrimSpace(rest)) == 0 && pandasObject.Match(first) {
-		t.warn("", `this looks like a table that pandas wrote with orient="split" or "table", but is read as one record`,
-			`write it with to_json(orient="records"); if it is one record, write `+"`format: jsonl`")
 	}
 }
