@@ -27,6 +27,8 @@ type resultsOptions struct {
 	limit  uint64
 	failed bool
 	dirs   bool
+	// dataOnly and raw are those of export.Options.
+	dataOnly, raw bool
 	// At most one of these is set.
 	records, tasks bool
 }
@@ -35,9 +37,10 @@ func newResultsCommand(a *app) *cobra.Command {
 	var o resultsOptions
 	c := &cobra.Command{
 		Use:   "results JOB",
-		Short: "Write the results of a job: table, JSON, YAML, CSV, JSON lines, Parquet",
+		Short: "Write the results of a job: table, JSON, YAML, CSV, JSON lines, Parquet, Excel",
 		Long: `Write one row per task: parameters, reported values, state, exit code, attempts,
-duration, peak memory, start time, node, reason, and the origin of a reused result.
+duration, peak memory, start time, node, reason, the origin of a reused result, and
+the duration of all attempts.
 If the job has not ended, it writes the results so far and says so on stderr.
 
 A map whose tasks have reported rows gets one row per record instead: its fields, its
@@ -47,15 +50,27 @@ the job file, so does a map with failed records.
 
 A column's type is inferred from all its values. Parameters and outputs keep their
 names, with the prefix "param." or "output." if the name is taken.
+In JSON lines and Parquet, lists and objects stay what they are. The other formats
+have a column for each member of an object, such as eval.loss.
 
-CSV cells are not escaped for spreadsheets, which treat a leading = as a formula:
-import such columns as text.`,
-		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 -o parquet --file sweep.parquet\n  volley results label --records --failed",
+Without -o, the name of the --file gives the format; with .gz or .zst it is compressed.
+In CSV and TSV, a cell that a spreadsheet would run as a formula gets an apostrophe
+before it, unless --raw is given. For the table of another job, write --data-only.`,
+		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return runResults(cmd.Context(), a, args[0], o) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			format, err := export.ParseFormat(a.output)
+			if !cmd.Flags().Changed("output") {
+				format, err = export.FormatOfFile(o.file)
+			}
+			if err != nil {
+				return usagef("%w", err)
+			}
+			return runResults(cmd.Context(), a, args[0], format, o)
+		},
 	}
-	a.outputFlag(c, "table", "table, json, yaml, csv, jsonl or parquet")
+	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, parquet or xlsx")
 	f := c.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "write to this `file` instead of stdout")
 	f.StringVar(&o.sort, "sort", "index", "sort `order`: index, or metric (best first; omits tasks without a value)")
@@ -64,6 +79,8 @@ import such columns as text.`,
 	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
 	f.BoolVar(&o.tasks, "tasks", false, "write a row for each task, also for a map with rows")
 	f.BoolVar(&o.dirs, "dirs", false, "add a column dir: where on its node each task left files")
+	f.BoolVar(&o.dataOnly, "data-only", false, "write only parameters and reported values, without index, state and times")
+	f.BoolVar(&o.raw, "raw", false, "write cells of CSV and TSV as they are, also those that look like formulas")
 	c.MarkFlagsMutuallyExclusive("records", "tasks")
 	return c
 }
@@ -104,11 +121,7 @@ func toTerminal(out io.Writer, path string) bool {
 	return f != nil && isatty.IsTerminal(f.Fd())
 }
 
-func runResults(ctx context.Context, a *app, name string, o resultsOptions) error {
-	format, err := export.ParseFormat(a.output)
-	if err != nil {
-		return usagef("%w", err)
-	}
+func runResults(ctx context.Context, a *app, name string, format export.Format, o resultsOptions) error {
 	if o.records && o.dirs {
 		return usagef("directories belong to tasks, not to records: use --dirs without --records")
 	}
@@ -127,8 +140,8 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 	if format == export.Table && (o.limit == 0 || o.limit > export.MaxTableRows) {
 		req.Limit = export.MaxTableRows + 1 // one more, to know that there are more
 	}
-	if format == export.Parquet && toTerminal(a.out, o.file) {
-		return usagef("-o parquet is not text: name a file for it with --file, or use a pipe")
+	if format.IsBinary() && toTerminal(a.out, o.file) {
+		return usagef("-o %s is not text: name a file for it with --file, or use a pipe", format)
 	}
 	return a.withSession(ctx, func(s *session) error {
 		ids, err := resolveJobIDs(ctx, s, a.err, "results", []string{name})
@@ -152,7 +165,7 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		var info export.Info
 		var parts splitTasks
 		write := func(w io.Writer) error {
-			opts := export.Options{Rows: kind, Dirs: o.dirs}
+			opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
 			if o.file == "" {
 				opts.Style, opts.Width = a.outStyle(), a.width(a.out)
 			}
@@ -188,14 +201,25 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 			fmt.Fprintln(a.err, "these are shards: no task has reported rows, which are lines of JSON in results.jsonl; --records lists the records")
 		}
 		parts.warn(a.err, d.Job)
-		if info.Omitted > 0 {
-			fmt.Fprintf(a.err, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)
-		}
+		noteChangesOfExport(a.err, info)
 		if o.file != "" {
 			fmt.Fprintf(a.err, "%s in %s\n", render.Plural(info.Rows, "row"), o.file)
 		}
 		return nil
 	})
+}
+
+// noteChangesOfExport says where the output is not simply the rows.
+func noteChangesOfExport(stderr io.Writer, info export.Info) {
+	if info.Omitted > 0 {
+		fmt.Fprintf(stderr, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)
+	}
+	if info.Escaped > 0 {
+		fmt.Fprintf(stderr, "%s escaped with an apostrophe, so that a spreadsheet runs no formula; --raw writes them as they are\n", render.Plural(info.Escaped, "cell"))
+	}
+	for _, column := range info.Gathered {
+		fmt.Fprintf(stderr, "the column %q has the many names that few rows have, as one object; -o jsonl keeps them apart\n", column)
+	}
 }
 
 // countEnded counts the tasks of a job, or its records.

@@ -28,6 +28,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/tutorial.md", 10, 29},
 		{"docs/jobfile.md", 4, 6},
 		{"docs/maps.md", 4, 6},
+		{"docs/results.md", 1, 4},
 		{"docs/limits.md", 1, 9},
 		{"docs/sharing.md", 0, 3},
 		{"docs/checkpoints.md", 1, 2},

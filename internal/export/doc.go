@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package export writes the results of a job as a table, JSON, YAML, CSV, JSON
-// lines or Parquet: one row per index, with the point and what the task reported as
-// typed columns.
+// Package export writes the results of a job as a table, JSON, YAML, CSV, TSV, JSON
+// lines, Parquet or an Excel workbook: one row per index, with the point and what the
+// task reported as typed columns. docs/results.md says what a user gets.
 //
 // # Columns
 //
 //	index  <parameters…>  <outputs…>  state exitCode attempts durationMs
 //	peakMemory startedAt node reason reusedFrom
 //	gpus gpuUtilization gpuSmActive gpuTensor gpuDram gpuMemoryBusy
-//	gpuPeakMemory gpuMs gpuEnergyJ
+//	gpuPeakMemory gpuMs gpuEnergyJ  error  totalDurationMs  dir
 //
 // The records of a map have their fields as parameters and their rows as outputs, then state and
-// error. Only where a task is one record do they have its columns too, before error.
+// error. Only where a task is one record do they have its columns too. Scripts count columns, so a
+// new one goes behind the others.
 //
 // The gpu columns appear if the last attempt of some task had GPUs. They hold the UUIDs; mean
 // fractions from 0 to 1 for time with a running kernel, busy multiprocessors, busy tensor cores,
@@ -20,14 +21,12 @@
 // measured); the peak memory in bytes, summed over the GPUs; GPU share times milliseconds; and
 // joules.
 //
-// Parameters and outputs appear in the order in which they first occur. Nested outputs are named
-// with dots (metrics.val_loss). A parameter or output whose name is taken gets the prefix "param."
-// or "output.". exitCode to node are those of the last attempt; durationMs is in milliseconds,
-// peakMemory in bytes, startedAt in UTC. A column holds integers, floats, booleans or text,
-// whichever fits all of its values; integers and floats together are floats, any other mix is text.
-// Lists are text too, as JSON. Where a format types each value (JSON, YAML, JSON lines), a column
-// that would be text holds every value as it was reported: a list stays a list. A value that is not
-// there is empty in CSV, else null.
+// Parameters and outputs appear in the order in which they first occur. A column holds integers,
+// floats, booleans or text, whichever fits all of its values; integers and floats together are
+// floats, any other mix is text. JSON lines and Parquet keep an object as one value; the other
+// formats spread it into columns named with dots (eval.loss), unless its keys are data: the cells
+// that are written stay in proportion to the values that were reported. A value that is not there
+// is empty in CSV, else null.
 //
 // # Two passes
 //
@@ -35,10 +34,11 @@
 // a parameter may exist in the last point alone. Guessing them from the first
 // rows would drop values or fail in the middle of a file. Asking the
 // coordinator twice would see two different states of a running job. So the
-// rows are read and parsed once, into a spool (in memory up to 8 MiB,
-// then in a temporary file that is removed), and written from there. Memory
-// does not grow with the number of rows, except in a table, which is cut at
-// [MaxTableRows].
+// rows are read once into a schema and a spool (in memory up to 8 MiB, then in a
+// temporary file that is removed). A layout made from the schema arranges them
+// for the encoder of the format. Memory grows with the different keys and not with
+// the rows, except in a table, which is cut at [MaxTableRows], and in a workbook,
+// whose compressed bytes are held until its end.
 //
 // Write blocks until all is written. What was written before an error is
 // incomplete; callers that write to a file write to a temporary one.

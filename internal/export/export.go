@@ -7,41 +7,10 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"strings"
-	"time"
 
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// Format is how results are written.
-type Format string
-
-// The formats.
-const (
-	Table   Format = "table"
-	CSV     Format = "csv"
-	JSON    Format = "json"
-	YAML    Format = "yaml"
-	JSONL   Format = "jsonl"
-	Parquet Format = "parquet"
-)
-
-// MaxTableRows is where a table ends. Nobody reads a longer one, and it is the
-// only format that is held in memory.
-const MaxTableRows = 10_000
-
-// ParseFormat checks the value of -o.
-func ParseFormat(s string) (Format, error) {
-	switch f := Format(s); f {
-	case Table, JSON, YAML, CSV, JSONL, Parquet:
-		return f, nil
-	}
-	return "", fmt.Errorf("output format %q: want one of table, json, yaml, csv, jsonl, parquet", s)
-}
-
-// maxCell is the width of the widest cell of a table whose lines are cut.
-const maxCell = 60
 
 // RowKind says what the rows are.
 type RowKind uint8
@@ -59,18 +28,28 @@ const (
 type Options struct {
 	Rows RowKind
 	// Dirs adds a last column "dir" with Child.Workdir.
-	Dirs  bool
-	Style render.Style
+	Dirs bool
+	// DataOnly leaves out all columns but the parameters and the outputs.
+	DataOnly bool
+	// Raw writes cells of CSV and TSV as they are, also those that a spreadsheet would run as formulas.
+	Raw bool
+	// FileName is that of the output, if it has one. With .gz or .zst at its end, the output is compressed.
+	FileName string
+	Style    render.Style
 	// Width cuts lines. 0: no limit.
 	Width int
 	// spool is the memory of the spool; tests make it small.
 	spool int
 }
 
-// Info counts the rows of a Write.
+// Info says what a Write has done.
 type Info struct {
 	// Rows counts the rows read, and Omitted those that a table left out.
 	Rows, Omitted uint64
+	// Escaped counts the cells that got an apostrophe, so that a spreadsheet does not run them.
+	Escaped uint64
+	// Gathered names the columns that hold, as one object, the keys that few rows have.
+	Gathered []string
 }
 
 // encoder writes rows of one format.
@@ -86,147 +65,77 @@ func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Opti
 	}
 	sp := &spool{limit: o.spool}
 	defer sp.close()
-	s := newSchema(o)
+	s := &schema{format: f, rows: o.Rows, ownKeys: map[string]bool{}}
 	for c, err := range rows {
-		if err != nil {
-			return Info{}, err
-		}
-		cells, err := s.observe(c)
 		if err == nil {
-			err = sp.add(cells)
+			err = sp.add(s.observe(c))
 		}
 		if err != nil {
 			return Info{}, err
 		}
-	}
-	cols := s.finish()
-	info := Info{Rows: sp.rows}
-	buf := bufio.NewWriterSize(w, 64<<10)
-	var e encoder
-	switch f {
-	case CSV:
-		e = newCSV(buf, cols)
-	case JSONL:
-		e = newObjects(cols, &jsonLines{w: buf})
-	case JSON:
-		e = newObjects(cols, render.NewArray(buf, render.FormatJSON))
-	case YAML:
-		e = newObjects(cols, render.NewArray(buf, render.FormatYAML))
-	case Parquet:
-		e = newParquet(buf, cols)
-	default:
-		if sp.rows > MaxTableRows {
-			info.Omitted = sp.rows - MaxTableRows
+		if f == XLSX && sp.rows > maxSheetRows {
+			return Info{}, errTooManySheetRows
 		}
-		e = newTable(buf, cols, o)
 	}
-	own := f == JSONL || f == JSON || f == YAML // CSV and Parquet have one type for a column
-	row := make([]value, len(cols))
-	err := sp.each(func(cells []cell) error {
-		clear(row)
-		for _, c := range cells {
-			if i := s.positions[c.slot]; i >= 0 {
-				row[i] = cols[i].convert(c.value, own)
-			}
-		}
-		return e.row(row)
-	})
-	if err == nil {
-		err = e.close()
-	}
-	if err == nil {
-		err = buf.Flush()
-	}
+	l, err := newLayout(s, sp.rows, o)
 	if err != nil {
+		return Info{}, err
+	}
+	info := Info{Rows: sp.rows}
+	if f == Table && sp.rows > MaxTableRows {
+		info.Omitted = sp.rows - MaxTableRows
+	}
+	if f.hasHeader() {
+		info.Gathered = l.gatheredNames()
+	}
+	if info.Escaped, err = writeRows(w, f, sp, l, o); err != nil {
 		return info, fmt.Errorf("write results: %w", err)
 	}
 	return info, nil
 }
 
-type tableEncoder struct {
-	w    io.Writer
-	t    render.Table
-	cols []*column
-	used []bool
-	rows [][]string
-}
-
-func newTable(w io.Writer, cols []*column, o Options) *tableEncoder {
-	return &tableEncoder{w: w, cols: cols, used: make([]bool, len(cols)), t: render.Table{Style: o.Style, MaxWidth: o.Width}}
-}
-
-func (e *tableEncoder) row(cells []value) error {
-	if len(e.rows) == MaxTableRows {
-		return nil
+// writeRows is the second pass. It returns Info.Escaped.
+func writeRows(w io.Writer, f Format, sp *spool, l *layout, o Options) (escaped uint64, err error) {
+	compressed, err := compressFor(o.FileName, w)
+	if err != nil {
+		return 0, err
 	}
-	r := make([]string, len(cells))
-	for i, v := range cells {
-		e.used[i] = e.used[i] || v.kind != kindNone
-		r[i] = tableText(e.cols[i], v)
-		if e.t.MaxWidth > 0 && e.cols[i].name != "reason" && e.cols[i].name != "error" { // one long value would hide the columns behind it
-			r[i] = render.Truncate(r[i], maxCell)
+	buf := bufio.NewWriterSize(compressed, 64<<10)
+	var e encoder
+	switch f {
+	case CSV:
+		e = newCSV(buf, l.columns, ',', o.Raw)
+	case TSV:
+		e = newCSV(buf, l.columns, '\t', o.Raw)
+	case JSONL:
+		e = newObjects(l, &jsonLines{w: buf})
+	case JSON:
+		e = newObjects(l, parsedObjects{render.NewArray(buf, render.FormatJSON)})
+	case YAML:
+		e = newObjects(l, parsedObjects{render.NewArray(buf, render.FormatYAML)})
+	case Parquet:
+		e = newParquet(buf, l.columns)
+	case XLSX:
+		sheet, err := newSheet(buf, l.columns)
+		if err != nil {
+			return 0, err
 		}
-	}
-	e.rows = append(e.rows, r)
-	return nil
-}
-
-// tableText formats a cell for a table, with units and rounded numbers.
-func tableText(c *column, v value) string {
-	if v.kind == kindNone {
-		return "-"
-	}
-	switch c.fixedName() {
-	case "gpus":
-		return render.Devices(strings.Fields(v.text))
-	case "gpuUtilization", "gpuSmActive", "gpuTensor", "gpuDram", "gpuMemoryBusy":
-		return render.Percent(v.float())
-	case "gpuPeakMemory":
-		return render.Bytes(v.int())
-	case "gpuMs":
-		return render.Duration(time.Duration(v.int()) * time.Millisecond)
-	case "gpuEnergyJ":
-		return render.Energy(v.float())
-	case "durationMs":
-		return render.Duration(time.Duration(v.float() * float64(time.Millisecond)))
-	case "peakMemory":
-		return render.Bytes(v.int())
-	}
-	switch v.kind {
-	case kindTime:
-		return render.Time(v.int())
-	case kindFloat:
-		return render.Number(v.float())
+		defer sheet.removeTemporaryFiles()
+		e = sheet
 	default:
-		return v.String()
+		e = newTable(buf, l.columns, o)
 	}
-}
-
-// close writes the table without the columns that are empty everywhere.
-func (e *tableEncoder) close() error {
-	headers := map[string]string{
-		"exitCode": "exit", "durationMs": "duration", "peakMemory": "memory", "startedAt": "started", "reusedFrom": "reused",
-		"gpus": "gpu", "gpuUtilization": "gpu busy", "gpuSmActive": "sm", "gpuTensor": "tensor", "gpuDram": "dram", "gpuMemoryBusy": "memory busy", "gpuPeakMemory": "gpu memory", "gpuMs": "gpu time", "gpuEnergyJ": "energy",
+	if err := sp.each(func(cells []cell) error { return e.row(l.arrange(cells)) }); err != nil {
+		return 0, err
 	}
-	var keep []int
-	for i, c := range e.cols {
-		if !e.used[i] && len(e.rows) > 0 {
-			continue
-		}
-		keep = append(keep, i)
-		name := c.name
-		if h, ok := headers[c.fixedName()]; ok {
-			name = h
-		}
-		e.t.Header = append(e.t.Header, render.Clean(name))
-		e.t.Right = append(e.t.Right, c.kind == kindInt || c.kind == kindFloat)
+	if err := e.close(); err != nil {
+		return 0, err
 	}
-	for _, r := range e.rows {
-		row := make([]string, len(keep))
-		for i, k := range keep {
-			row[i] = r[k]
-		}
-		e.t.Add(row...)
+	if err := buf.Flush(); err != nil {
+		return 0, err
 	}
-	return e.t.Write(e.w)
+	if csv, ok := e.(*csvEncoder); ok {
+		escaped = csv.escaped
+	}
+	return escaped, compressed.Close()
 }

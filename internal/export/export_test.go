@@ -32,7 +32,7 @@ func tasks() []*volleyv1.Child {
 		},
 		{
 			Index: 1, State: failed, Params: `{"lr":1,"depth":8}`, StatusReason: "Essential container in task exited",
-			Attempts: []*volleyv1.Attempt{{Attempt: 1}, {Attempt: 2, StartedAt: 1700000001000, DurationUs: 2_000_000, ExitCode: &code, Node: "n2", Reason: "OutOfMemoryError: killed, \"hard\""}},
+			Attempts: []*volleyv1.Attempt{{Attempt: 1, DurationUs: 500_000}, {Attempt: 2, StartedAt: 1700000001000, DurationUs: 2_000_000, ExitCode: &code, Node: "n2", Reason: "OutOfMemoryError: killed, \"hard\""}},
 		},
 		{Index: 2, State: ok, Params: `{"lr":0.1,"depth":2,"late":true}`, Output: `{"val_loss":1,"metrics":{"acc":0.25},"big":0.5}`, ReusedFrom: "1:7"},
 		{Index: 3, State: failed, StatusReason: "Cancelled by user", Params: `{"lr":2,"depth":"auto"}`},
@@ -51,7 +51,7 @@ func rowsOf(list []*volleyv1.Child) iter.Seq2[*volleyv1.Child, error] {
 
 var header = []string{
 	"index", "lr", "depth", "opt", "param.node", "late", "val_loss", "metrics.acc", "metrics.all", "output.lr", "big",
-	"state", "exitCode", "attempts", "durationMs", "peakMemory", "startedAt", "node", "reason", "reusedFrom",
+	"state", "exitCode", "attempts", "durationMs", "peakMemory", "startedAt", "node", "reason", "reusedFrom", "totalDurationMs",
 }
 
 func write(t *testing.T, f Format, list []*volleyv1.Child, o Options) []byte {
@@ -76,10 +76,10 @@ func TestCSV(t *testing.T) {
 		}
 		want := [][]string{
 			header,
-			{"0", "1e-05", "4", "adam", "p", "", "0.5", "1", "[1,2]", "7", "9007199254740993", "SUCCEEDED", "0", "1", "1.5", "1048576", "2023-11-14T22:13:20.123Z", "n1", "", ""},
-			{"1", "1", "8", "", "", "", "", "", "", "", "", "FAILED", "137", "2", "2000", "", "2023-11-14T22:13:21.000Z", "n2", `OutOfMemoryError: killed, "hard"`, ""},
-			{"2", "0.1", "2", "", "", "true", "1", "0.25", "", "", "0.5", "SUCCEEDED", "", "0", "", "", "", "", "", "1:7"},
-			{"3", "2", "auto", "", "", "", "", "", "", "", "", "FAILED", "", "0", "", "", "", "", "Cancelled by user", ""},
+			{"0", "1e-05", "4", "adam", "p", "", "0.5", "1", "[1,2]", "7", "9007199254740993", "SUCCEEDED", "0", "1", "1.5", "1048576", "2023-11-14T22:13:20.123Z", "n1", "", "", "1.5"},
+			{"1", "1", "8", "", "", "", "", "", "", "", "", "FAILED", "137", "2", "2000", "", "2023-11-14T22:13:21.000Z", "n2", `OutOfMemoryError: killed, "hard"`, "", "2500"},
+			{"2", "0.1", "2", "", "", "true", "1", "0.25", "", "", "0.5", "SUCCEEDED", "", "0", "", "", "", "", "", "1:7", ""},
+			{"3", "2", "auto", "", "", "", "", "", "", "", "", "FAILED", "", "0", "", "", "", "", "Cancelled by user", "", ""},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("spool %d: %s", limit, diff)
@@ -96,7 +96,7 @@ func TestCSVQuotes(t *testing.T) {
 	for _, name := range record {
 		cols = append(cols, &column{name: name})
 	}
-	newCSV(&got, cols)
+	newCSV(&got, cols, ',', false)
 	if err := csv.NewWriter(&want).WriteAll([][]string{record}); err != nil || got.String() != want.String() {
 		t.Errorf("%q, want %q; error %v", &got, &want, err)
 	}
@@ -122,13 +122,13 @@ func TestJSONL(t *testing.T) {
 	if len(lines) != 4 {
 		t.Fatalf("%d lines", len(lines))
 	}
-	want := `{"index":0,"lr":0.00001,"depth":4,"opt":"adam","param.node":"p","late":null,"val_loss":0.5,"metrics.acc":1.0,"metrics.all":[1,2],"output.lr":7,"big":9007199254740993,"state":"SUCCEEDED","exitCode":0,"attempts":1,"durationMs":1.5,"peakMemory":1048576,"startedAt":"2023-11-14T22:13:20.123Z","node":"n1","reason":null,"reusedFrom":null}`
+	want := `{"index":0,"lr":0.00001,"depth":4,"opt":"adam","param.node":"p","late":null,"val_loss":0.5,"metrics":{"acc":1,"all":[1,2]},"metrics.acc":1.0,"metrics.all":[1,2],"output.lr":7,"big":9007199254740993,"state":"SUCCEEDED","exitCode":0,"attempts":1,"durationMs":1.5,"peakMemory":1048576,"startedAt":"2023-11-14T22:13:20.123Z","node":"n1","reason":null,"reusedFrom":null,"totalDurationMs":1.5}`
 	if diff := cmp.Diff(want, lines[0]); diff != "" {
 		t.Error(diff)
 	}
 	for _, l := range lines {
 		var m map[string]any
-		if err := json.Unmarshal([]byte(l), &m); err != nil || len(m) != len(header) {
+		if err := json.Unmarshal([]byte(l), &m); err != nil || len(m) != len(header)+1 {
 			t.Errorf("%s: %d keys, %v", l, len(m), err)
 		}
 	}
@@ -151,9 +151,9 @@ func TestOwnTypes(t *testing.T) {
 		got = append(got, before)
 	}
 	want := []string{
-		`{"index":0,"v":1,"n":[1,{"a":null}],"e":{},"n.deep":null`, `{"index":0,"v":"1","n":[],"e":null,"n.deep":null`,
-		`{"index":0,"v":true,"n":"[1]","e":null,"n.deep":null`, `{"index":0,"v":2.0,"n":null,"e":null,"n.deep":1`,
-		`{"index":0,"v":123456789012345678901,"n":null,"e":null,"n.deep":null`, `{"index":0,"v":[1.50],"n":null,"e":null,"n.deep":null`, "",
+		`{"index":0,"v":1,"n":[1,{"a":null}],"e":{}`, `{"index":0,"v":"1","n":[],"e":null`,
+		`{"index":0,"v":true,"n":"[1]","e":null`, `{"index":0,"v":2.0,"n":{"deep":1},"e":null`,
+		`{"index":0,"v":123456789012345678901,"n":null,"e":null`, `{"index":0,"v":[1.50],"n":null,"e":null`, "",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -179,16 +179,17 @@ func TestOwnTypes(t *testing.T) {
 	}
 }
 
-// JSON and YAML are one array of what the lines are.
+// JSON and YAML are one array of what the lines are, but for the objects, which they spread.
 func TestArrays(t *testing.T) {
 	t.Parallel()
 	for _, list := range [][]*volleyv1.Child{nil, tasks()[:1], tasks()} {
 		want := []any{}
 		for l := range strings.Lines(string(write(t, JSONL, list, Options{}))) {
-			var v any
+			var v map[string]any
 			if err := json.Unmarshal([]byte(l), &v); err != nil {
 				t.Fatal(err)
 			}
+			delete(v, "metrics")
 			want = append(want, v)
 		}
 		for f, b := range map[Format][]byte{JSON: write(t, JSON, list, Options{}), YAML: write(t, YAML, list, Options{})} {
@@ -211,7 +212,10 @@ func TestArrays(t *testing.T) {
 
 func TestParquet(t *testing.T) {
 	t.Parallel()
-	b := write(t, Parquet, tasks(), Options{spool: 1})
+	list := tasks()
+	list[0].Output = strings.Replace(list[0].Output, `"metrics":{"acc":1,"all":[1,2]}`, `"metrics.acc":1,"metrics.all":"[1,2]"`, 1)
+	list[2].Output = strings.Replace(list[2].Output, `"metrics":{"acc":0.25}`, `"metrics.acc":0.25`, 1)
+	b := write(t, Parquet, list, Options{spool: 1})
 	f, err := parquet.OpenFile(bytes.NewReader(b), int64(len(b)))
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +229,7 @@ func TestParquet(t *testing.T) {
 		t.Fatal(diff)
 	}
 	i, d, s := "INT(64,true)", "DOUBLE", "STRING"
-	wantTypes := []string{i, d, s, s, s, "BOOLEAN", d, d, s, i, s, s, i, i, d, i, "TIMESTAMP(isAdjustedToUTC=true,unit=MILLIS)", s, s, s}
+	wantTypes := []string{i, d, s, s, s, "BOOLEAN", d, d, s, i, s, s, i, i, d, i, "TIMESTAMP(isAdjustedToUTC=true,unit=MILLIS)", s, s, s, d}
 	if diff := cmp.Diff(wantTypes, types); diff != "" {
 		t.Error(diff)
 	}
@@ -255,10 +259,10 @@ func TestParquet(t *testing.T) {
 	}
 	const n = "null"
 	want := [][]string{
-		{"0", "1e-05", "4", "adam", "p", n, "0.5", "1", "[1,2]", "7", "9007199254740993", "SUCCEEDED", "0", "1", "1.5", "1048576", "1700000000123", "n1", n, n},
-		{"1", "1", "8", n, n, n, n, n, n, n, n, "FAILED", "137", "2", "2000", n, "1700000001000", "n2", `OutOfMemoryError: killed, "hard"`, n},
-		{"2", "0.1", "2", n, n, "true", "1", "0.25", n, n, "0.5", "SUCCEEDED", n, "0", n, n, n, n, n, "1:7"},
-		{"3", "2", "auto", n, n, n, n, n, n, n, n, "FAILED", n, "0", n, n, n, n, "Cancelled by user", n},
+		{"0", "1e-05", "4", "adam", "p", n, "0.5", "1", "[1,2]", "7", "9007199254740993", "SUCCEEDED", "0", "1", "1.5", "1048576", "1700000000123", "n1", n, n, "1.5"},
+		{"1", "1", "8", n, n, n, n, n, n, n, n, "FAILED", "137", "2", "2000", n, "1700000001000", "n2", `OutOfMemoryError: killed, "hard"`, n, "2500"},
+		{"2", "0.1", "2", n, n, "true", "1", "0.25", n, n, "0.5", "SUCCEEDED", n, "0", n, n, n, n, n, "1:7", n},
+		{"3", "2", "auto", n, n, n, n, n, n, n, n, "FAILED", n, "0", n, n, n, n, "Cancelled by user", n, n},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -275,7 +279,7 @@ func TestParquetNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(f.Root().Columns()); n != 1+7+7+9 || f.NumRows() != 1 {
+	if n := len(f.Root().Columns()); n != 1+8+8+10 || f.NumRows() != 1 {
 		t.Errorf("%d columns, %d rows", n, f.NumRows())
 	}
 }
@@ -286,9 +290,9 @@ func TestTable(t *testing.T) {
 	list[0].Attempts[0].StartedAt, list[1].Attempts[1].StartedAt = 0, 0 // local time zones differ
 	list[0].Output = `{"val_loss":0.5}`
 	want := "" +
-		"index     lr  depth  opt   param.node  val_loss  state      exit  attempts  duration  memory  node  reason\n" +
-		"    0  1e-05      4  adam  p                0.5  SUCCEEDED     0         1     1.5ms   1 MiB  n1    -\n" +
-		"    1      1      8  -     -                  -  FAILED      137         2        2s       -  n2    OutOfMemoryError: killed, \"hard\"\n"
+		"index     lr  depth  opt   param.node  val_loss  state      exit  attempts  duration  all attempts  memory  node  reason\n" +
+		"    0  1e-05      4  adam  p                0.5  SUCCEEDED     0         1     1.5ms         1.5ms   1 MiB  n1    -\n" +
+		"    1      1      8  -     -                  -  FAILED      137         2        2s          2.5s       -  n2    OutOfMemoryError: killed, \"hard\"\n"
 	if diff := cmp.Diff(want, string(write(t, Table, list, Options{}))); diff != "" {
 		t.Error(diff)
 	}
@@ -304,7 +308,7 @@ func TestTable(t *testing.T) {
 
 func TestEmpty(t *testing.T) {
 	t.Parallel()
-	if got := string(write(t, CSV, nil, Options{})); got != "index,state,exitCode,attempts,durationMs,peakMemory,startedAt,node,reason,reusedFrom\n" {
+	if got := string(write(t, CSV, nil, Options{})); got != "index,state,exitCode,attempts,durationMs,peakMemory,startedAt,node,reason,reusedFrom,totalDurationMs\n" {
 		t.Errorf("CSV: %q", got)
 	}
 	if got := write(t, JSONL, nil, Options{}); len(got) != 0 {
@@ -326,18 +330,12 @@ func TestErrors(t *testing.T) {
 	if !errors.Is(err, gone) {
 		t.Errorf("stream: %v", err)
 	}
-	for _, f := range []Format{Table, JSON, YAML, CSV, JSONL, Parquet} {
+	for _, f := range []Format{Table, JSON, YAML, CSV, JSONL, Parquet, XLSX} {
 		if _, err := Write(full{}, f, rowsOf(tasks()), Options{}); !errors.Is(err, errFull) {
 			t.Errorf("%s on a full disk: %v", f, err)
 		}
 	}
-	_, err = Write(io.Discard, CSV, func(yield func(*volleyv1.Child, error) bool) {
-		for i := range 20_000 {
-			if !yield(&volleyv1.Child{Output: fmt.Sprintf(`{"k%d":1}`, i)}, nil) {
-				return
-			}
-		}
-	}, Options{})
+	_, err = Write(io.Discard, CSV, rowsOf(outputs(counts(0, maxColumns+1))), Options{})
 	if err == nil || !strings.Contains(err.Error(), "10000 different names") {
 		t.Errorf("too many columns: %v", err)
 	}

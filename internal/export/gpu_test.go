@@ -27,14 +27,14 @@ func TestGPUColumns(t *testing.T) {
 		{Index: 5, State: volleyv1.JobState_JOB_STATE_RUNNING, Attempts: []*volleyv1.Attempt{{Attempt: 1, Gpu: &volleyv1.GpuUsage{Devices: []string{"GPU-5f2a1b0c-1111"}}}}},
 		{Index: 6, State: volleyv1.JobState_JOB_STATE_RUNNABLE, Attempts: []*volleyv1.Attempt{{Attempt: 1, DurationUs: 2000, Gpu: &volleyv1.GpuUsage{Devices: []string{"GPU-1"}}}}}, // lost
 	}
-	want := `index,output.gpuMs,state,exitCode,attempts,durationMs,peakMemory,startedAt,node,reason,reusedFrom,gpus,gpuUtilization,gpuSmActive,gpuTensor,gpuDram,gpuMemoryBusy,gpuPeakMemory,gpuMs,gpuEnergyJ
-0,mine,SUCCEEDED,,1,0,,,,,,GPU-5f2a1b0c-1111 GPU-00000000-2222,0.875,0.63,0,0.41,,3221225472,192000,35000.5
-1,,SUCCEEDED,,1,0,,,,,,,0,,,,,0,0,0
-2,,PENDING,,0,,,,,,,,,,,,,,,
-3,,SUCCEEDED,,1,0,,,,,,,,,,,,,9,0
-4,,SUCCEEDED,,1,0,,,,,,,0.5,,,,0.25,0,0,0
-5,,RUNNING,,1,,,,,,,GPU-5f2a1b0c-1111,,,,,,,,
-6,,RUNNABLE,,1,2,,,,,,GPU-1,,,,,,,,
+	want := `index,output.gpuMs,state,exitCode,attempts,durationMs,peakMemory,startedAt,node,reason,reusedFrom,gpus,gpuUtilization,gpuSmActive,gpuTensor,gpuDram,gpuMemoryBusy,gpuPeakMemory,gpuMs,gpuEnergyJ,totalDurationMs
+0,mine,SUCCEEDED,,1,0,,,,,,GPU-5f2a1b0c-1111 GPU-00000000-2222,0.875,0.63,0,0.41,,3221225472,192000,35000.5,0
+1,,SUCCEEDED,,1,0,,,,,,,0,,,,,0,0,0,0
+2,,PENDING,,0,,,,,,,,,,,,,,,,
+3,,SUCCEEDED,,1,0,,,,,,,,,,,,,9,0,0
+4,,SUCCEEDED,,1,0,,,,,,,0.5,,,,0.25,0,0,0,0
+5,,RUNNING,,1,,,,,,,GPU-5f2a1b0c-1111,,,,,,,,,
+6,,RUNNABLE,,1,2,,,,,,GPU-1,,,,,,,,,2
 `
 	if diff := cmp.Diff(want, string(write(t, CSV, list, Options{}))); diff != "" {
 		t.Error(diff)

@@ -3,82 +3,69 @@
 package export
 
 import (
-	"encoding/json"
 	"io"
-	"math"
-	"strings"
 
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// objectWriter takes one object for each row.
+// objectWriter takes a line with one JSON object for each row.
 type objectWriter interface {
-	Add(o render.Object) error
+	add(line []byte) error
 	Close() error
 }
 
-// objectEncoder writes rows as objects with the columns as fields.
+// objectEncoder writes rows as objects with the columns as members.
 type objectEncoder struct {
 	w objectWriter
-	o render.Object
+	// keys has `"name":` for each column, and nil for one whose members stand in its place.
+	keys [][]byte
+	line []byte
 }
 
-func newObjects(cols []*column, w objectWriter) *objectEncoder {
-	e := &objectEncoder{w: w, o: make(render.Object, len(cols))}
-	for i, c := range cols {
-		e.o[i].Name = c.name
+func newObjects(l *layout, w objectWriter) *objectEncoder {
+	e := &objectEncoder{w: w, keys: make([][]byte, len(l.columns))}
+	for i, c := range l.columns {
+		if !l.isGathering(i) {
+			e.keys[i] = append(textValue(c.name).appendJSON(nil), ':')
+		}
 	}
 	return e
 }
 
-func (e *objectEncoder) row(cells []value) (err error) {
+func (e *objectEncoder) row(cells []value) error {
+	b := append(e.line[:0], '{')
 	for i, v := range cells {
-		if e.o[i].Value, err = objectValue(v); err != nil {
-			return err
+		switch {
+		case e.keys[i] != nil:
+			b = append(v.appendJSON(append(b, e.keys[i]...)), ',')
+		case v.kind == kindObject:
+			b = append(append(b, v.text[1:len(v.text)-1]...), ',')
 		}
 	}
-	return e.w.Add(e.o)
+	e.line = append(b[:max(1, len(b)-1)], '}', '\n')
+	return e.w.add(e.line)
 }
 
 func (e *objectEncoder) close() error { return e.w.Close() }
 
-// objectValue returns a value as a render.Object holds it.
-func objectValue(v value) (field any, err error) {
-	switch v.kind {
-	case kindNone:
-	case kindInt:
-		field = v.int()
-	case kindFloat:
-		field = v.float()
-		// 1.0 and not 1: readers type a column by its values.
-		if f := v.float(); f == math.Trunc(f) && !strings.ContainsAny(v.String(), "eI") {
-			field = json.Number(v.String() + ".0")
-		}
-	case kindBool:
-		field = v.bits != 0
-	case kindText, kindTime:
-		field = v.String()
-	case kindLiteral:
-		field = json.Number(v.text)
-	case kindJSON:
-		field, err = render.ParseJSON([]byte(v.text))
-	}
-	return field, err
-}
-
 // jsonLines writes JSON lines.
-type jsonLines struct {
-	w    io.Writer
-	line []byte
-}
+type jsonLines struct{ w io.Writer }
 
-func (l *jsonLines) Add(o render.Object) (err error) {
-	if l.line, err = render.AppendJSON(l.line[:0], o); err != nil {
-		return err
-	}
-	l.line = append(l.line, '\n')
-	_, err = l.w.Write(l.line)
+func (l *jsonLines) add(line []byte) error {
+	_, err := l.w.Write(line)
 	return err
 }
 
 func (*jsonLines) Close() error { return nil }
+
+// parsedObjects writes an indented list in JSON or YAML.
+type parsedObjects struct{ *render.Array }
+
+func (p parsedObjects) add(line []byte) error {
+	tree, err := render.ParseJSON(line)
+	if err != nil {
+		return err
+	}
+	object, _ := tree.(render.Object) // objectEncoder writes nothing else
+	return p.Add(object)
+}

@@ -15,9 +15,9 @@ import (
 // spoolMemory is how much of a spool stays in memory.
 const spoolMemory = 8 << 20
 
-// cellHead is the size of a cell in the spool before its text: slot (2 bytes), kind (1), bits (8) and
+// cellHead is the size of a cell in the spool before its text: slot (4 bytes), kind (1), bits (8) and
 // the length of the text (4).
-const cellHead = 15
+const cellHead = 17
 
 // spool keeps the cells of rows between the two passes. A row is its size in 8 bytes, and its cells.
 type spool struct {
@@ -48,7 +48,7 @@ func (s *spool) add(cells []cell) error {
 	}
 	s.row = binary.LittleEndian.AppendUint64(s.row[:0], 0)
 	for _, c := range cells {
-		b := append(binary.LittleEndian.AppendUint16(s.row, uint16(c.slot)), byte(c.value.kind))
+		b := append(binary.LittleEndian.AppendUint32(s.row, uint32(c.slot)), byte(c.value.kind))
 		b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(b, c.value.bits), uint32(len(c.value.text)))
 		s.row = append(b, c.value.text...)
 	}
@@ -88,8 +88,8 @@ func (s *spool) each(do func([]cell) error) error {
 		for at, texts := 0, string(s.row); at < len(texts); { // one allocation for all texts of the row
 			head := s.row[at : at+cellHead]
 			start := at + cellHead
-			at = start + int(binary.LittleEndian.Uint32(head[11:]))
-			cells = append(cells, cell{int(binary.LittleEndian.Uint16(head)), value{kind(head[2]), binary.LittleEndian.Uint64(head[3:]), texts[start:at]}})
+			at = start + int(binary.LittleEndian.Uint32(head[13:]))
+			cells = append(cells, cell{int(binary.LittleEndian.Uint32(head)), value{kind(head[4]), binary.LittleEndian.Uint64(head[5:]), texts[start:at]}})
 		}
 		if err := do(cells); err != nil {
 			return err

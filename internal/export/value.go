@@ -3,11 +3,15 @@
 package export
 
 import (
+	"bytes"
 	"encoding/json"
 	"math"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/rows"
 )
 
 // kind is the type of a column or of a value.
@@ -23,8 +27,11 @@ const (
 	// kindLiteral is a number with a zero at its end, as the job file writes it: 3.10 may be a
 	// version. Its column is one of floats.
 	kindLiteral
-	// kindJSON is a list, an empty object, or a number that does not fit in 64 bits. Its column is text.
-	kindJSON
+	// kindHugeNumber does not fit in 64 bits. Its column is text.
+	kindHugeNumber
+	// kindList and kindObject are compact JSON.
+	kindList
+	kindObject
 )
 
 // value is a cell. The zero value is null. It is no interface, which would cost an allocation for each cell.
@@ -70,10 +77,69 @@ func numberValue(s string) value {
 		return v
 	}
 	if json.Valid([]byte(s)) {
-		return value{kind: kindJSON, text: s}
+		return value{kind: kindHugeNumber, text: s}
 	}
 	return textValue(s)
 }
+
+// parseValue reads one JSON value, without looking into a list or an object. What is no value is text.
+func parseValue(s string) value {
+	switch c := s[0]; {
+	case c == '"':
+		return textValue(rows.Unquote(s))
+	case c == '[':
+		return value{kind: kindList, text: s}
+	case c == '{':
+		return value{kind: kindObject, text: s}
+	case c == '-' || c >= '0' && c <= '9':
+		return numberValue(s)
+	case s == "true" || s == "false":
+		return boolValue(c == 't')
+	case s == "null":
+		return value{}
+	}
+	return textValue(s)
+}
+
+// inNumberList has the bytes of a list of numbers.
+var inNumberList = func() (is [256]bool) {
+	for _, c := range "0123456789+-.eE,[] " {
+		is[c] = true
+	}
+	return is
+}()
+
+// compactValue is parseValue that takes the spaces out of a list or an object. A list of numbers, such as an
+// embedding, is not checked again: the worker has done that, and it would take most of an export's time.
+func compactValue(s string) value {
+	if s[0] != '[' && s[0] != '{' {
+		return parseValue(s)
+	}
+	for i := range len(s) {
+		if !inNumberList[s[i]] {
+			return checkedValue(s)
+		}
+	}
+	return parseValue(strings.ReplaceAll(s, " ", ""))
+}
+
+// checkedValue reads a document that may be no JSON, and is then text.
+func checkedValue(doc string) value {
+	var compact bytes.Buffer
+	if json.Compact(&compact, []byte(doc)) != nil {
+		return textValue(doc)
+	}
+	b := compact.Bytes()
+	if strings.Contains(doc, `\u`) { // Python writes all but ASCII so, which nobody can read in a cell
+		if tree, err := render.ParseJSON(b); err == nil {
+			b, _ = render.AppendJSON(nil, tree) // it was parsed from JSON
+		}
+	}
+	return parseValue(string(b))
+}
+
+// isNonFinite reports whether a text is how records in JSON have a float that is no number there.
+func isNonFinite(s string) bool { return s == "NaN" || s == "Infinity" || s == "-Infinity" }
 
 func (v value) int() int64 { return int64(v.bits) }
 
@@ -111,4 +177,24 @@ func (v value) String() string {
 	}
 	var b [32]byte
 	return string(v.appendText(b[:0]))
+}
+
+// appendJSON appends the value as JSON.
+func (v value) appendJSON(b []byte) []byte {
+	switch v.kind {
+	case kindNone:
+		return append(b, "null"...)
+	case kindFloat:
+		// 1.0 and not 1: readers type a column by its values.
+		if f := v.float(); f == math.Trunc(f) && !strings.ContainsAny(v.String(), "eI") {
+			return append(v.appendText(b), ".0"...)
+		}
+		b, _ = render.AppendJSON(b, v.float()) // no float fails
+		return b
+	case kindText, kindTime:
+		b, _ = render.AppendJSON(b, v.String()) // no text fails
+		return b
+	default:
+		return v.appendText(b)
+	}
 }

@@ -32,6 +32,20 @@ func AppendMembers(dst []Member, object string) (_ []Member, ok bool) {
 	return dst, rest[0] == '}' && skipSpace(rest[1:]) == ""
 }
 
+// AppendElements appends the elements of a JSON list as they are written, as AppendMembers does for an object.
+// If the list is damaged, they are those before the damage.
+func AppendElements(dst []string, list string) []string {
+	rest, more := strings.CutPrefix(skipSpace(list), "[")
+	for ; more; rest, more = strings.CutPrefix(rest, ",") {
+		var element string
+		if element, rest = cutValue(rest); element == "" {
+			break
+		}
+		dst = append(dst, element)
+	}
+	return dst
+}
+
 func skipSpace(s string) string {
 	for len(s) > 0 && s[0] <= ' ' {
 		s = s[1:]
@@ -44,6 +58,9 @@ func cutValue(s string) (value, rest string) {
 	s = skipSpace(s)
 	depth := 0
 	for i := 0; i < len(s); i++ {
+		for depth > 0 && i+1 < len(s) && s[i] > '"' && s[i] < '[' { // numbers and commas, of which long lists consist
+			i++
+		}
 		switch c := s[i]; {
 		case c == '"':
 			if i = closingQuote(s, i); depth == 0 && i < len(s) {
@@ -53,7 +70,7 @@ func cutValue(s string) (value, rest string) {
 			depth++
 		case depth > 0 && (c == '}' || c == ']'):
 			depth--
-		case depth == 0 && (c == ',' || c == ':' || c == '}' || c <= ' '):
+		case depth == 0 && (c == ',' || c == ':' || c == '}' || c == ']' || c <= ' '):
 			return s[:i], skipSpace(s[i:])
 		}
 	}
