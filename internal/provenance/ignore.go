@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package provenance
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Ignores reports whether one of the patterns matches a path or a folder above it. Both are spelled as
+// in volleyv1.Provenance. `**` stands for any folders, and a glob without a slash, such as *.log,
+// matches names anywhere.
+func Ignores(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		if IsWithin(name, pattern) {
+			return true
+		}
+		if !IsGlob(pattern) {
+			return false
+		}
+		if !strings.Contains(pattern, "/") {
+			pattern = "**/" + pattern
+		}
+		return matchesPrefix(strings.Split(pattern, "/"), strings.Split(name, "/"))
+	})
+}
+
+// AbsolutePath returns what a path in the provenance of a job means on the submitter's machine.
+func AbsolutePath(spec *volleyv1.JobSpec, name string) string {
+	if path.IsAbs(name) {
+		return name
+	}
+	return path.Join(cmp.Or(spec.GetLayout().GetStartDir(), spec.GetSubmitDir()), name)
+}
+
+// IsGlob reports whether a path has wildcards.
+func IsGlob(name string) bool { return strings.ContainsAny(name, "*?[") }
+
+// IsWithin reports whether a clean path is dir or below it.
+func IsWithin(name, dir string) bool {
+	rest, ok := strings.CutPrefix(name, dir)
+	return ok && (rest == "" || rest[0] == '/' || dir == "/")
+}
+
+// matchesPrefix reports whether the elements of a pattern match the first elements of a path.
+func matchesPrefix(pattern, elements []string) bool {
+	matched := make([]bool, len(elements)+1) // by number of elements, for the pattern so far
+	matched[0] = true
+	for _, p := range pattern {
+		if p == "**" {
+			for i := range elements {
+				matched[i+1] = matched[i+1] || matched[i]
+			}
+			continue
+		}
+		for i, element := range slices.Backward(elements) {
+			ok, _ := path.Match(p, element) // a malformed pattern matches nothing
+			matched[i+1] = matched[i] && ok
+		}
+		matched[0] = false
+	}
+	return slices.Contains(matched, true)
+}
