@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/provenance"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -50,6 +51,8 @@ type jobSource struct {
 	// stdin gives the standard input of this command to the tasks of COMMAND. stdinFile holds it.
 	stdin     bool
 	stdinFile string
+	// projects is shared by the jobs of one command.
+	projects provenance.Projects
 }
 
 func (j *jobSource) registerDefinitionFlag(a *app, cmd *cobra.Command) {
@@ -130,6 +133,9 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 	o.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return loadedImages(ctx, a) }
 	to, terr := a.resolveTarget()
 	o.Remote = to.Addr != ""
+	if !o.Remote {
+		o.StateDir, _ = a.stateDir(true) // opening it reports the error
+	}
 	o.Params, o.Tags, o.Register = from.params, from.tags, from.registers
 	switch {
 	case from.definition != "":
@@ -166,6 +172,10 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 	}
 	if err != nil {
 		return nil, client.Submission{}, err
+	}
+	if from.definition == "" && !from.registers {
+		from.projects.StateDir = o.StateDir
+		from.projects.Describe(ctx, l.Spec)
 	}
 	for _, w := range l.Warnings {
 		w.Message = "warning: " + w.Message

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/embedded"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/progress"
+	"github.com/volley-batch/volley/internal/provenance"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/tasklog"
 	"github.com/volley-batch/volley/internal/why"
@@ -30,6 +31,7 @@ type runOptions struct {
 	from      jobSource
 	fresh     bool
 	keepDone  bool
+	accept    bool
 	keepGoing bool
 	jobs      int
 	watch     bool
@@ -48,10 +50,11 @@ func newRunCommand(a *app) *cobra.Command {
 		Short: "Run a job and wait for it",
 		Long: `Run a job and wait for it, here or on the coordinator that --coordinator names.
 
-Tasks that succeeded in an earlier job of the same name, with the same
-command and the same inputs, are not run again: running a file twice runs what
-is new, changed or failed. --keep-done keeps all results even if the program has
-changed, and runs only the rest. --fresh runs everything. While a job of the same name
+A task that succeeded in an earlier job of the same name and project is not run again
+if all that it could have read is as it was: the command, the project's files, the paths
+that these name, and the results of its dependencies. --dry-run lists them, and says why
+each task runs. --accept declares that what has changed does not matter, for good.
+--keep-done keeps results for this run only. --fresh runs everything. While a job of the same name
 does the same work (the same points, command and inputs), run follows that job, and
 runs the rest itself if the other command is interrupted.
 
@@ -94,8 +97,9 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
 	f.BoolVar(&o.keepDone, "keep-done", false, keepDoneHelp)
-	c.MarkFlagsMutuallyExclusive("fresh", "keep-done")
-	c.MarkFlagsMutuallyExclusive("no-reuse", "keep-done")
+	f.BoolVar(&o.accept, "accept", false, "declare that what has changed since the last results does not matter: they stay done")
+	c.MarkFlagsMutuallyExclusive("fresh", "keep-done", "accept")
+	c.MarkFlagsMutuallyExclusive("no-reuse", "keep-done", "accept")
 	f.BoolVar(&o.keepGoing, "keep-going", true, "continue after a failed task; --keep-going=false terminates the job at the first one")
 	f.IntVarP(&o.jobs, "jobs", "j", 0, "CPUs of the worker in this process, which is how many one-CPU tasks run at once (default: all)")
 	f.StringVar(&o.fakeGPUs, "fake-gpus", "", fakeGPUsHelp)
@@ -105,7 +109,7 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
 	f.BoolVar(&o.from.stdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
 	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
-	f.BoolVar(&o.dryRun, "dry-run", false, "print what would run, with which files, and run nothing")
+	f.BoolVar(&o.dryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
 	return c
 }
 
@@ -151,7 +155,14 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		return err
 	}
 	defer l.Close()
-	r.file, r.noun = l, progress.Noun(sub.Spec)
+	if o.accept && (o.fresh || l.NoReuse) {
+		return usagef("--accept has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`")
+	}
+	if o.accept {
+		sub.Spec.Provenance.Accept = true
+	}
+	o.fresh = o.fresh || l.NoReuse && !o.keepDone
+	r.options.fresh, r.file, r.noun = o.fresh, l, progress.Noun(sub.Spec)
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {
 		o.logs = forPeople && !o.from.isFile() && l.Size == 1
@@ -182,7 +193,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	first := r.sessionOptions
 	if !o.dryRun && o.from.isFile() { // other jobs of one name may be unrelated
 		first.before = func(ctx context.Context, c *client.Client) error {
-			return r.terminateAbandonedRun(ctx, c, sub.Spec.Name)
+			return r.terminateAbandonedRun(ctx, c, sub.Spec)
 		}
 	}
 	if r.session, err = a.openSession(ctx, first); err != nil {
@@ -209,6 +220,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		}
 	}()
 	warnLargeFiles(a.err, r.session, l)
+	warnOfEarlyReads(ctx, a.err, r.session, l)
 	warnOfUnknownQueue(ctx, a.err, r.session, l.Spec.GetQueue(), true)
 	if !o.dryRun {
 		if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return storeLocalImage(ctx, a.err, r.session, l) }); err != nil {
@@ -360,10 +372,17 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 // terminateAbandonedRun terminates the job that a killed run left behind. The new job reuses its
 // finished tasks; the others would run twice. It is safe only in the directory's owner, which
 // knows that nobody follows the job, and before the worker starts.
-func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, name string) error {
-	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: name, States: unfinishedStates}) {
+func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec) error {
+	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: spec.Name, States: unfinishedStates}) {
 		if err != nil {
 			return err
+		}
+		earlier, err := c.Job(ctx, client.Ref{ID: j.Id})
+		if err != nil {
+			return err
+		}
+		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), spec) {
+			continue
 		}
 		fmt.Fprintf(r.messages, "job %s of the same name had not ended, %s: this run resumes from there\n", j.Id, doneText(j))
 		if err := c.Terminate(ctx, j.Id, reasonSuperseded); err != nil && client.Kind(err) != client.Refused {
@@ -383,13 +402,14 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 		return nil, withSourcePosition(r.file, err)
 	}
 	if r.options.dryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
-		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)})
+		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)}, render.Field{Name: "watched", Value: watchedObjects(r.file)})
 		if c := sub.Spec.GetContainer(); c != nil {
 			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
 		}
 		return p, render.One(r.out, r.format, o)
 	}
 	fmt.Fprintln(r.messages, planText(p, r.noun))
+	printPlanHints(r.messages, r.file, p)
 	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, sub.Spec, p.GetPreviousJobId()) {
 		fmt.Fprintf(r.messages, "%s job %s: %s\n", r.style(r.messages).Yellow("warning:"), p.GetPreviousJobId(), why.NeverCommitted)
 	}
@@ -404,7 +424,8 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 	if r.options.dryRun {
 		printContainer(r.messages, r.style(r.messages), sub.Spec)
 		printColumns(r.messages, sub.Spec)
-		return p, printFiles(r.messages, r.style(r.messages), r.file)
+		style := r.style(r.messages)
+		return p, errors.Join(printRunReasons(r.messages, style, sub.Spec, p), printFiles(r.messages, style, r.file), printWatched(r.messages, style, r.file, p))
 	}
 	return p, nil
 }

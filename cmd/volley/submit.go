@@ -55,7 +55,7 @@ to each file; with --key, repeating the command submits those that are missing.
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
 	o.from.registerDefinitionFlag(a, c)
-	c.Flags().BoolVar(&o.reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name")
+	c.Flags().BoolVar(&o.reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project")
 	c.Flags().BoolVar(&o.keep, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
 	return c
@@ -120,6 +120,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	refusal := submitJobs(ctx, s, jobs)
 	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *pendingJob) bool { return j.response == nil })
+	for _, j := range submitted { // only now, since they may depend on each other
+		warnOfEarlyReads(ctx, a.err, s, j.loaded)
+	}
 	if len(submitted) > 0 {
 		err = printSubmitted(a, s, format, submitted, len(jobs) > 1)
 	}
@@ -139,7 +142,7 @@ func prepareSubmit(ctx context.Context, stderr io.Writer, s *session, o submitOp
 	if err := storeLocalImage(ctx, stderr, s, l); err != nil {
 		return err
 	}
-	sub.Reuse, sub.KeepDone, sub.Key = o.reuse || o.keep, o.keep && !o.from.sharesName(), o.key
+	sub.Reuse, sub.KeepDone, sub.Key = o.reuse && !l.NoReuse || o.keep, o.keep && !o.from.sharesName(), o.key
 	if o.key != "" && o.files != nil {
 		sub.Key = fmt.Sprintf("%x", sha256.Sum256([]byte(o.key+"\x00"+j.file))) // a path may be longer than a key may
 	}

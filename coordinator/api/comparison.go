@@ -3,12 +3,15 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -26,6 +29,36 @@ type comparison struct {
 	byRecord bool
 	// kind is how the shards of a map with Map.data are compared as a whole.
 	kind identityKind
+	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.
+	facts   *reuse.Job
+	earlier map[uint64]*earlierJob
+}
+
+// changesSince says what makes a task of an earlier job other work than now.
+func (c *comparison) changesSince(job uint64) string {
+	j := c.earlier[job]
+	if j.changes == "" {
+		j.changes = cmp.Or(firstReasons(differences(c.spec, j, c.byRecord)), fmt.Sprintf("the job changed since job %d", job))
+	}
+	return j.changes
+}
+
+// sharesFilesWith reports whether the tasks of an earlier job may have written where those of the new one write.
+func (c *comparison) sharesFilesWith(earlier *volleyv1.JobSpec) bool {
+	if c.spec.GetWorkdir() != "" && reuse.WorkdirAfterMove(earlier, c.spec) == c.spec.GetWorkdir() {
+		return true
+	}
+	p := c.spec.GetProvenance()
+	return sameCommand(c.spec, earlier) && (len(p.GetOutputs()) > 0 ||
+		slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }))
+}
+
+// overwrittenReason is the reason of a plan for results whose files are gone, with their number.
+func (c *comparison) overwrittenReason() string {
+	if c.spec.GetWorkdir() == "" {
+		return "another version has overwritten the outputs of %d of them"
+	}
+	return "the workdir has another version's files for %d of them"
 }
 
 func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
@@ -35,7 +68,7 @@ func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
 	}
 	program := c.program
 	if !c.keepDone { // with keepDone any program counts
-		program = sharding.JobIdentity(j.spec)
+		program = j.program
 	}
 	return workKey{program, j.size, sha256.Sum256(space)}, nil
 }

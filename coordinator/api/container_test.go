@@ -75,7 +75,7 @@ func TestContainerDifferences(t *testing.T) {
 	} {
 		now := specWithImage("layer")
 		change(now)
-		got, _ := differences(now, &earlierJob{id: 1, spec: before}, false)
+		got := differences(now, &earlierJob{id: 1, spec: before}, false)
 		same := sharding.JobIdentity(now) == sharding.JobIdentity(before)
 		if same != (want == "") || same != (len(got) == 0) || !strings.HasPrefix(strings.Join(got, "; "), want) {
 			t.Errorf("want %q: got %q, same identity: %t", want, got, same)

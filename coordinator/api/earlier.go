@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -135,6 +136,15 @@ type earlierJob struct {
 	spec   *volleyv1.JobSpec
 	blocks []uint64
 	live   bool
+	// facts and verdict are what package reuse needs and says. program is that of the new job if the
+	// results count, and otherwise differs from it.
+	facts   *reuse.Job
+	verdict reuse.Verdict
+	program sharding.ID
+	// changes caches comparison.changesSince.
+	changes string
+	// keptDone is set if it was submitted with keep_done.
+	keptDone bool
 	// summary changes whenever the results of the job do. It is nil unless the
 	// job has ended and the new one is a map with Map.data.
 	summary *volleyv1.Job
@@ -147,7 +157,7 @@ type earlierJob struct {
 	// succeeded is set if the job succeeded as a whole.
 	succeeded bool
 	// foreign is set if the results that the job reused may come from another
-	// program. They do not count.
+	// program or other inputs. They do not count.
 	foreign bool
 	// inputsChanged is set if some tasks ran with other inputs than were
 	// submitted.
@@ -162,6 +172,12 @@ type earlierJob struct {
 	kept *sharding.Set
 	// failed are the tasks that have run and failed; only read with keepDone.
 	failed *sharding.Set
+}
+
+// hasPairsOf reports whether each task of the job has had the results that the new job's task with its index
+// depends on.
+func (j *earlierJob) hasPairsOf(now *comparison) bool {
+	return j.verdict.Accepted || !slices.ContainsFunc(now.facts.Dependencies, func(d reuse.Dependency) bool { return d.PairsTasks && !j.facts.HadResultsOf(d) })
 }
 
 // readLayout returns which records each task of a map has.
@@ -323,7 +339,9 @@ func readProgress(ctx context.Context, eng Engine, jobs []*earlierJob, keepDone 
 				}
 				for _, b := range p.blocks {
 					job.AddSucceeded(p.job.done, b, !p.job.foreign)
-					job.AddChangedInput(p.job.repeated, b)
+					if p.job.inputsChanged {
+						job.AddChangedInput(p.job.repeated, b)
+					}
 					if keepDone {
 						job.AddFailed(p.job.failed, b)
 					}

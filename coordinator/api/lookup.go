@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -69,6 +70,21 @@ func viewWholeJob(ctx context.Context, eng Engine, id string, f func(st *state.S
 // name may refer to a newer job by now.
 func viewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *state.State, j *state.Job)) error {
 	return viewWholeJob(ctx, eng, formatID(job), f)
+}
+
+// lookupJobInProject is lookupJob for an id in a spec. A name means the caller's newest job of the same
+// project, if there is one.
+func lookupJobInProject(st *state.State, who caller, id string, spec *volleyv1.JobSpec) (job, index uint64, task, ok bool) {
+	job, index, task, ok = lookupJob(st, who, id)
+	if _, _, _, isNumber := parseJobID(st, id); !ok || isNumber || spec.GetProvenance() == nil {
+		return job, index, task, ok
+	}
+	for _, named := range slices.Backward(st.JobsNamed(st.Job(job).Name())) {
+		if j := st.Job(named); who.owns(j) && provenance.SameProject(j.Spec, spec) {
+			return named, index, task, true
+		}
+	}
+	return job, index, task, true
 }
 
 // lookupJob resolves id, id:index, name or name:index. For names see

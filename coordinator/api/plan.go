@@ -5,7 +5,9 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -22,6 +24,70 @@ type plan struct {
 	sourcesOmitted bool // more than maxSourceRuns were found
 	// records is set for a map with Map.data that reuses some.
 	records *recordReuse
+	// runReasons has the tasks that have to run, by reason; nil: nobody asks.
+	runReasons map[string]*sharding.Set
+}
+
+// Reasons of single tasks.
+const (
+	reasonNew        = "new"
+	reasonFailed     = "failed or interrupted before"
+	reasonInProgress = "not done yet by the job that has it"
+	reasonRepeated   = "an input changed while it ran"
+)
+
+// maxRunReasons bounds PlanJobResponse.run_reasons.
+const maxRunReasons = 1000
+
+// explain notes why tasks have to run.
+func (p *plan) explain(reason string, first, count uint64) {
+	if p.runReasons == nil {
+		return
+	}
+	if p.runReasons[reason] == nil {
+		p.runReasons[reason] = new(sharding.Set)
+	}
+	p.runReasons[reason].AddRange(first, count)
+}
+
+func (p *plan) explainAll(reason string, tasks *sharding.Set) {
+	for r := range tasks.Ranges() {
+		p.explain(reason, r.First, r.Count)
+	}
+}
+
+// listRunReasons completes the response. Tasks that were not explained get the reasons of the whole plan.
+func (p *plan) listRunReasons() {
+	r := p.response
+	if r.GetRecords() != nil && len(p.runReasons) == 0 {
+		return
+	}
+	rest := sharding.NewSet(sharding.Run{Count: r.GetTotal()})
+	for _, reused := range p.reuse {
+		rest.RemoveRange(reused.GetFirst(), reused.GetCount())
+	}
+	add := func(reason string, tasks *sharding.Set) {
+		tasks.Intersect(rest)
+		rest.Subtract(tasks)
+		for run := range tasks.Ranges() {
+			r.RunReasons = append(r.RunReasons, &volleyv1.RunReason{First: run.First, Count: run.Count, Reason: reason})
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(p.runReasons)) {
+		add(reason, p.runReasons[reason])
+	}
+	add(cmp.Or(firstReasons(r.GetReasons()), reasonFailed), rest.Clone())
+	slices.SortFunc(r.RunReasons, func(a, b *volleyv1.RunReason) int { return cmp.Compare(a.GetFirst(), b.GetFirst()) })
+	r.RunReasons = r.RunReasons[:min(len(r.RunReasons), maxRunReasons)]
+}
+
+// firstReasons joins as many reasons as fit beside a task.
+func firstReasons(reasons []string) string {
+	const most = 2
+	if len(reasons) > most {
+		return fmt.Sprintf("%s; and %d more", strings.Join(reasons[:most], "; "), len(reasons)-most)
+	}
+	return strings.Join(reasons, "; ")
 }
 
 // reuseAll reuses all results of jobs whose index i means the same as in the new job.
@@ -43,6 +109,15 @@ func (p *plan) reuseAll(e *earlierWork) {
 	kept.Subtract(doing)
 	kept.Subtract(repeated)
 	p.response.Changed = kept.Len()
+	if p.runReasons != nil {
+		failed := sharding.NewSet(sharding.Run{Count: p.response.GetTotal()})
+		for _, other := range []*sharding.Set{e.done, doing, repeated, kept} {
+			failed.Subtract(other)
+		}
+		p.explainAll(reasonFailed, failed)
+		p.explainAll(reasonInProgress, doing)
+		p.explainAll(reasonRepeated, repeated)
+	}
 	p.response.Failed = p.response.GetTotal() - e.done.Len() - doing.Len() - repeated.Len() - kept.Len()
 	if p.countRepeated(repeated.Len()); !repeated.Empty() {
 		return // their checkpoints also come from the changed inputs
@@ -110,12 +185,14 @@ func (p *plan) dropFinishedLater(now *comparison, finishedBy map[sharding.ID]uin
 			}
 			if finishedBy[id] < r.GetFromJob() {
 				p.reuseOne(r.GetFirst()+n, r.GetFromJob(), r.GetFromFirst()+n)
+			} else {
+				p.explain(fmt.Sprintf("job %d has overwritten its files", finishedBy[id]), r.GetFirst()+n, 1)
 			}
 		}
 	}
 	if dropped := reused - p.response.GetReused(); dropped > 0 {
 		p.response.Changed += dropped
-		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf("the workdir has another version's files for %d of them", dropped))
+		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf(now.overwrittenReason(), dropped))
 	}
 	return nil
 }

@@ -34,6 +34,9 @@ func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 	if now.byRecord { // jobs of other names decide that
 		h.Write([]byte{1})
 	}
+	for _, j := range jobs { // so do dependencies
+		h.Write(j.program[:])
+	}
 	for _, m := range parts {
 		b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		if err != nil {

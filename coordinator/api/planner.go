@@ -3,7 +3,6 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -51,21 +51,27 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	out := &plan{response: &volleyv1.PlanJobResponse{Total: p.size()}}
+	out := &plan{response: &volleyv1.PlanJobResponse{Total: p.size(), KnowsProvenance: state.MaxFormat() >= state.FormatProvenance}}
 	now := &comparison{points: p, program: sharding.JobIdentity(p.spec), use: sharding.PlaceUseOf(p.spec), keepDone: keepDone}
+	if !forSubmit {
+		out.runReasons = map[string]*sharding.Set{}
+		defer out.listRunReasons()
+	}
 	jobs, err := pl.listEarlierJobs(ctx, now, out)
 	if err != nil {
 		return nil, err
 	}
 	if len(jobs) == 0 {
 		out.response.NewPoints = p.size()
+		out.explain(reasonNew, 0, p.size())
 		if n := dataOf(p.spec).GetRecords(); now.byRecord || n == p.size() {
 			out.response.Records = &volleyv1.RecordPlan{Total: n, NewRecords: n}
 		}
 		return out, nil
 	}
-	out.response.Reasons, out.response.NewInputs = differences(p.spec, jobs[0], now.byRecord)
-	if jobs[0].foreign {
+	out.response.Reasons = append(out.response.Reasons, differences(p.spec, jobs[0], now.byRecord)...)
+	out.response.NewInputs = jobs[0].verdict.NewInputs
+	if jobs[0].keptDone && !keepDone {
 		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].id))
 	}
 	if dataOf(p.spec) == nil {
@@ -138,19 +144,24 @@ func (pl *reusePlanner) planPoints(ctx context.Context, out *plan, now *comparis
 	if err != nil {
 		return err
 	}
+	if err := dropStale(ctx, pl.engine, out, now); err != nil {
+		return err
+	}
 	return pl.dropOverwritten(ctx, out, now, before)
 }
 
-// listEarlierJobs returns the caller's jobs with the same name, newest first, and says
-// in the plan which of them is live. It sets now.byRecord.
+// listEarlierJobs returns the caller's jobs of the same name and project, newest first, and says
+// in the plan which of them is live. It completes now, and the provenance in its spec.
 func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
 	who := rightsOf(ctx)
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, who, now.spec.GetName())
+		now.facts = newJobFacts(st, who, now.spec)
 		for _, id := range comparableJobs(st, who, now.spec.GetName()) {
 			j := st.Job(id)
 			e := &earlierJob{
 				id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded,
+				facts: factsOf(st, j), keptDone: j.KeptDone,
 				foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput(), hasFailedRecords: j.RecordCounts().GetFailed() > 0,
 			}
 			if now.set != nil && j.Terminal() {
@@ -169,13 +180,16 @@ func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, ou
 		}
 		spec, written := withCellsAsWritten(withColumnAliases(j.spec, now.spec), now.spec, texts)
 		j.spec, j.adjusted = withOpened(spec, next)
-		j.adjusted = j.adjusted || written
+		j.adjusted, j.facts.Spec = j.adjusted || written, j.spec
+	}
+	if jobs = judgeEarlierJobs(now, jobs, out); len(jobs) == 0 {
+		return nil, nil
 	}
 	out.response.PreviousJobId = formatID(jobs[0].id)
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.live }); i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = formatID(j.id)
-		out.response.SameWork = sharding.JobIdentity(j.spec) == now.program && (j.size == now.size() || now.set != nil) &&
+		out.response.SameWork = j.program == now.program && len(j.verdict.Stale) == 0 && j.hasPairsOf(now) && (j.size == now.size() || now.set != nil) &&
 			proto.Equal(submittedSpace(j.spec), submittedSpace(now.spec))
 	}
 	return jobs, nil
@@ -311,6 +325,7 @@ type earlierResult struct {
 // records.
 type earlierParams struct {
 	had bool
+	job uint64 // the newest that had them
 	// same is set if a job of the same program had them. at is their position in
 	// the newest such job.
 	same bool
@@ -365,6 +380,7 @@ func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, b
 			if !seen.had || same && !seen.same {
 				if !seen.had {
 					unseen--
+					seen.job = e.runs[0].job
 				}
 				if seen.had = true; same {
 					seen.same, seen.at = true, points.place(i)
@@ -409,12 +425,15 @@ func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, b
 			}
 		case at.inProgress:
 			p.response.InProgress++
+			p.explain(reasonInProgress, i, 1)
 			saved.addTo(p, i, work[i])
 		case at.repeated:
 			repeated++
+			p.explain(reasonRepeated, i, 1)
 		case at.known:
 			saved.addTo(p, i, work[i])
 			p.response.Failed++
+			p.explain(reasonFailed, i, 1)
 		case had[params[i]].had:
 			p.response.Changed++
 			if seen := had[params[i]]; seen.same {
@@ -423,10 +442,14 @@ func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, b
 				changed.Index, changed.Size, changed.First = changed.GetIndex() || index, changed.GetSize() || size, changed.GetFirst() || first
 				if index || size || first {
 					moved++
+					p.explain("its index or the number of tasks changed, which the job reads", i, 1)
 				}
+			} else {
+				p.explain(now.changesSince(seen.job), i, 1)
 			}
 		default:
 			p.response.NewPoints++
+			p.explain(reasonNew, i, 1)
 		}
 	}
 	p.countRepeated(repeated)
@@ -437,12 +460,12 @@ func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, b
 }
 
 // dropOverwritten cancels the reuse of results whose files another program may
-// have overwritten since, in a workdir that the jobs share. A point runs again
+// have overwritten since, in a workdir or an output that the jobs share. A point runs again
 // if the same command has finished it with other inputs, as when a program was
 // changed and then changed back. A different command may write different files,
 // and a failed one none, so for those the plan only warns.
 func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
-	if now.spec.GetWorkdir() == "" || len(p.reuse) == 0 {
+	if len(p.reuse) == 0 {
 		return nil
 	}
 	oldest := oldestJob(p.reuse)
@@ -450,7 +473,7 @@ func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *compa
 	finishedBy := map[sharding.ID]uint64{} // the last job of the same command that finished a point
 	left := uint64(maxReuse)               // points that may still be compared
 	for _, e := range before {
-		if e.program == now.program || e.spec.GetWorkdir() != now.spec.GetWorkdir() || e.runs[0].job < oldest {
+		if e.program == now.program || !now.sharesFilesWith(e.spec) || e.runs[0].job < oldest {
 			continue
 		}
 		newest = max(newest, e.runs[0].job)
@@ -483,14 +506,14 @@ func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *compa
 }
 
 func mayBeOverwritten(job uint64) string {
-	return fmt.Sprintf("job %d has since run another program in the workdir, and may have overwritten the files of earlier results: --fresh runs all again", job)
+	return fmt.Sprintf("job %d has since run another program with the same workdir or outputs, and may have overwritten the files of earlier results: --fresh runs all again", job)
 }
 
-// oldestJob returns the oldest job whose results are reused. reuse must not be
+// oldestJob returns the oldest job whose results are reused. reused must not be
 // empty.
-func oldestJob(reuse []*journalv1.Reuse) uint64 {
-	oldest := reuse[0].GetFromJob()
-	for _, r := range reuse {
+func oldestJob(reused []*journalv1.Reuse) uint64 {
+	oldest := reused[0].GetFromJob()
+	for _, r := range reused {
 		oldest = min(oldest, r.GetFromJob())
 	}
 	return oldest
@@ -503,13 +526,16 @@ func sameCommand(a, b *volleyv1.JobSpec) bool {
 }
 
 // differences describes what has changed in the job since an earlier one, apart
-// from its points. newInputs are the names of the inputs that it has gained.
-func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out, newInputs []string) {
+// from its points.
+func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out []string) {
+	if before.verdict.Accepted {
+		return nil
+	}
 	since := fmt.Sprintf("since job %d", before.id)
 	if !slices.Equal(now.GetCommand(), before.spec.GetCommand()) || now.GetRun() != before.spec.GetRun() {
 		out = append(out, "the command changed "+since)
 	}
-	if now.GetWorkdir() != before.spec.GetWorkdir() {
+	if now.GetWorkdir() != reuse.WorkdirAfterMove(before.spec, now) {
 		out = append(out, "the working directory changed "+since)
 	}
 	out = append(out, containerDifferences(now.GetContainer(), before.spec.GetContainer(), since)...)
@@ -531,38 +557,14 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out,
 			out = append(out, fmt.Sprintf("env %s was removed %s", e.GetName(), since))
 		}
 	}
-	inputs := map[string][]byte{}
-	for _, in := range before.spec.GetInputs() {
-		if !sharding.IsEmptyDir(in) {
-			inputs[in.GetPath()] = sharding.InputIdentity(in)
-		}
-	}
-	for _, in := range now.GetInputs() {
-		if sharding.IsEmptyDir(in) {
-			continue
-		}
-		old, ok := inputs[in.GetPath()]
-		delete(inputs, in.GetPath())
-		switch {
-		case !ok:
-			out = append(out, fmt.Sprintf("%s is a new input %s", sharding.InputName(in), since))
-			newInputs = append(newInputs, sharding.InputName(in))
-		case !bytes.Equal(old, sharding.InputIdentity(in)):
-			out = append(out, fmt.Sprintf("%s changed %s", sharding.InputName(in), since))
-		}
-	}
-	for _, in := range before.spec.GetInputs() {
-		if _, ok := inputs[in.GetPath()]; ok {
-			out = append(out, fmt.Sprintf("%s is no longer an input %s", sharding.InputName(in), since))
-		}
-	}
+	out = append(out, before.verdict.Changes...)
 	if a, b := now.GetSpace().GetMap(), before.spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !byRecord {
 		out = append(out, "the shards of the map changed "+since)
 	}
 	if multiNodeIdentity(now) != multiNodeIdentity(before.spec) {
 		out = append(out, "multiNode changed "+since)
 	}
-	return out, newInputs
+	return out
 }
 
 // noteChangedResources adds a reason to a plan that reuses results although the job asks for other

@@ -149,7 +149,14 @@ func TestReuseAgainstOracle(t *testing.T) {
 			if err != nil {
 				rt.Fatal(err)
 			}
-			got.Reasons, got.PreviousJobId = nil, ""
+			explained := uint64(0)
+			for _, r := range got.GetRunReasons() {
+				explained += r.GetCount()
+			}
+			if explained != got.GetTotal()-got.GetReused() {
+				rt.Fatalf("not every task that runs has a reason: %v", got)
+			}
+			got.Reasons, got.PreviousJobId, got.RunReasons, got.KnowsProvenance = nil, "", nil, false
 			if !proto.Equal(got, want) {
 				rt.Fatalf("plan is %v, want %v", got, want)
 			}
@@ -451,7 +458,7 @@ func TestPlanBesideALiveJob(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got.Reasons = nil
+		got.Reasons, got.RunReasons, got.KnowsProvenance = nil, nil, false
 		if !proto.Equal(got, want) {
 			t.Errorf("plan is %v, want %v", got, want)
 		}

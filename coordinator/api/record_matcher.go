@@ -113,13 +113,13 @@ func (m *recordMatcher) matchJob(ctx context.Context, j *earlierJob) error {
 	}
 	pair := jobPair{newIdentityReader(ctx, m.blobs, kind.of(was)), newIdentityReader(ctx, m.blobs, kind.of(is))}
 	defer func() { m.recordsRead += pair.old.recordsRead + pair.now.recordsRead }()
-	sameProgram := m.now.keepDone || sharding.JobIdentity(j.spec) == m.now.program
-	sharesWorkdir := spec.GetWorkdir() != "" && j.spec.GetWorkdir() == spec.GetWorkdir()
+	sameProgram := m.now.keepDone || j.program == m.now.program
+	sharesFiles := m.now.sharesFilesWith(j.spec)
 	if !sameProgram {
-		if sharesWorkdir {
+		if sharesFiles {
 			m.otherProgram = max(m.otherProgram, j.id)
 		}
-		if err := m.markChanged(pair, was.GetRecords()); err != nil || !sharesWorkdir || !sameCommand(spec, j.spec) {
+		if err := m.markChanged(pair, was.GetRecords()); err != nil || !sharesFiles || !sameCommand(spec, j.spec) {
 			return err
 		}
 	}
@@ -344,7 +344,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 	}{
 		{m.repeated, "inputs changed before %d of them had ended"},
 		{m.lostResult, splitResultsReason},
-		{m.dropped, "the workdir has another version's files for %d of them"},
+		{m.dropped, m.now.overwrittenReason()},
 	} {
 		if n := intersection(r.records, m.todo).Len(); n > 0 {
 			reasons = append(reasons, fmt.Sprintf(r.format, n))

@@ -325,7 +325,7 @@ func TestPlanCountsRecords(t *testing.T) {
 	u.bad = nil
 	plan, _ := u.expect("n a b c d e", "d n", "")
 	want := &volleyv1.PlanJobResponse{
-		Total: 4, Reused: 2, NewPoints: 1, Failed: 1, PreviousJobId: "1", Records: &volleyv1.RecordPlan{Total: 6, Reused: 4, NewRecords: 1, Failed: 1},
+		Total: 4, Reused: 2, NewPoints: 1, Failed: 1, PreviousJobId: "1", KnowsProvenance: true, Records: &volleyv1.RecordPlan{Total: 6, Reused: 4, NewRecords: 1, Failed: 1},
 		Reasons: []string{
 			"the logs will include old output of 1 record that changed or left the data",
 			"for the logs of 1 record done before, see job 1",

@@ -68,7 +68,7 @@ func checkSpec(spec *volleyv1.JobSpec) (*points, error) {
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
 		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
-		checkDefinitionFields, checkAwsJob,
+		checkDefinitionFields, checkAwsJob, checkProvenance,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err

@@ -108,7 +108,7 @@ func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJ
 // others a goroutine would cost more than the checks.
 func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 	spec := req.GetSpec()
-	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(requestLimits(spec)) > 0 ||
+	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(spec.GetProvenance().GetWatched()) > 0 || len(requestLimits(spec)) > 0 ||
 		spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
 }
 
@@ -248,6 +248,8 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 			sortNewestFirst(plan.sources)
 			c.Sources = plan.sources
 		}
+	} else if err := completeProvenance(ctx, s.engine, spec); err != nil {
+		return nil, toStatus(err)
 	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.
@@ -320,7 +322,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			if d.GetJobId() == "" {
 				continue // SEQUENTIAL, see checkDepends
 			}
-			job, index, task, ok := lookupJob(st, rightsOf(ctx), d.GetJobId())
+			job, index, task, ok := lookupJobInProject(st, rightsOf(ctx), d.GetJobId(), spec)
 			if !ok {
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
@@ -399,7 +401,7 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 	var refused error
 	err = s.engine.View(ctx, func(st *state.State) {
 		who := rightsOf(ctx)
-		job, index, task, ok := lookupJob(st, who, id)
+		job, index, task, ok := lookupJobInProject(st, who, id, spec)
 		if !ok {
 			refused = invalid("checkpoint.from: there is no job %q", clip(id))
 			return

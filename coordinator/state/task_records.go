@@ -220,6 +220,25 @@ func (t *taskRecords) RanBy(i uint64) (TaskRef, bool) {
 	return TaskRef{r.job, r.from + i - r.first}, true
 }
 
+// ReusedRuns yields the runs of tasks that were given reused results, ascending, each with the task that
+// produced its first.
+func (t *taskRecords) ReusedRuns() iter.Seq2[sharding.Run, TaskRef] {
+	return func(yield func(sharding.Run, TaskRef) bool) {
+		for _, r := range t.origins {
+			if !yield(sharding.Run{First: r.first, Count: r.count}, TaskRef{r.job, r.from}) {
+				return
+			}
+		}
+	}
+}
+
+// SuccessStartedAfter is how many milliseconds after the job's submit the successful attempt of task i
+// began. false: the task has not succeeded, or reuses a result.
+func (t *taskRecords) SuccessStartedAfter(i uint64) (int64, bool) {
+	_, r := t.recordOf(i)
+	return r.start(), r.phase() == phaseSucceeded
+}
+
 // TakenOver reports whether task i reuses a result of another job.
 func (t *taskRecords) TakenOver(i uint64) bool {
 	_, r := t.recordOf(i)

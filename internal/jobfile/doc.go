@@ -20,7 +20,8 @@
 // specChecker and templateChecker check what spans several keys. Then a loader
 // has an imageLoader complete the container, and fills an inputSet, with the
 // help of commandInputs, programInputs and watcher, and a digester hashes the
-// inputs.
+// inputs. Last, a pathNamer collects the paths that the job names, and a
+// pathWatcher records their state in JobSpec.provenance.
 //
 // Errors. Load returns an [*Error]: a list of [Diagnostic], in the order of the
 // file, each with file, line, column, the source line with a caret, the path of

@@ -185,15 +185,15 @@ func TestHintsOfImage(t *testing.T) {
 func TestInputsThroughMounts(t *testing.T) {
 	t.Parallel()
 	top := tree(t, map[string]string{"p/aligned/r0": "", "p/data/a.txt": "", "p/main.py": "", "far/b.txt": ""})
-	for _, c := range []struct{ keys, rest, want, warning string }{
+	for _, c := range []struct{ keys, rest, want, watched string }{
 		{keys: "mounts: ['./aligned:/out']", rest: "run: mktemp -p /out r.XXXXXX"},
 		{keys: "mounts: ['./aligned:/out']", rest: "command: [tool, /out, to=/out]"},
 		{keys: "mounts: ['./aligned:/out']", rest: "run: cd /out && ls"},
 		{keys: "mounts: ['./aligned:TOP/p/aligned']", rest: "run: ls TOP/p/aligned"},
 		{keys: "mounts: ['.:/p']", rest: "run: ls /p/aligned /p/data data", want: "data/a.txt"},
 		{keys: "mounts: ['./aligned:/in:ro']", rest: "run: ls /in", want: "aligned/r0"},
-		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]", warning: "data is in a writable mount"},
-		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]\nworkdir: .", warning: "data is in a writable mount"},
+		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]", watched: "data"},
+		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]\nworkdir: .", watched: "data"},
 		{keys: "mounts: ['./data:/d']", rest: "run: cat /d/a.txt", want: "data/a.txt"},
 
 		{keys: "mounts: ['./data:/d:ro']", rest: "command: [dd, if=/d/a.txt]", want: "data/a.txt"},
@@ -213,8 +213,8 @@ func TestInputsThroughMounts(t *testing.T) {
 		if want := strings.ReplaceAll(c.want, "TOP", top[1:]); strings.Join(got, " ") != want {
 			t.Errorf("%s: inputs %q, want %q", job, got, want)
 		}
-		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || len(got) > 0 && !strings.Contains(got[0].Message, c.warning) {
-			t.Errorf("%s: warnings %v, want %q", job, got, c.warning)
+		if len(l.Warnings) > 0 || c.watched != "" && (len(l.Watched) != 1 || l.Watched[0].Name != c.watched) {
+			t.Errorf("%s: warnings %v, watched %v, want %q", job, l.Warnings, l.Watched, c.watched)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -72,6 +73,10 @@ type Options struct {
 	// submission, so they are inputs only if the job file names them. Default:
 	// stdout and stderr.
 	Output []fs.FileInfo
+	// StateDir is the .volley that gets the job, which is never watched.
+	StateDir string
+	// WatchedEntries bounds the files and folders that are looked at below a watched path. Default: 100,000.
+	WatchedEntries int
 
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
 }
@@ -95,6 +100,10 @@ type Loaded struct {
 	LocalImage *image.Local
 	// Inputs are the files behind Spec.Inputs, in the same order.
 	Inputs []InputFile
+	// Watched are the paths that count for reuse beside the inputs.
+	Watched []WatchedPath
+	// NoReuse is set by `reuse: false`.
+	NoReuse bool
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
 	// or .volleyignore name, relative to the job file.
 	LeftOut []string
@@ -117,6 +126,20 @@ type InputFile struct {
 	// Incidental says that the file came with its directory or by a guess, so
 	// that .volleyignore can exclude it.
 	Incidental bool
+}
+
+// IsProgram reports whether the file is source code.
+func (f InputFile) IsProgram() bool { return project.IsProgram(f.Path, 0) }
+
+// WatchedPath is a file, a folder or a glob that tasks use in place, and whose change runs them again.
+type WatchedPath struct {
+	// Name is the same as volleyv1.WatchedPath.path.
+	Name string
+	// Why it is watched: "named in config.yaml".
+	Why    string
+	Folder bool
+	Files  int
+	Bytes  int64
 }
 
 // File is a job file whose text is valid. Load checks the files and data sets
@@ -146,6 +169,9 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 	}
 	if o.ArchiveBytes <= 0 {
 		o.ArchiveBytes = defaultArchiveBytes
+	}
+	if o.WatchedEntries <= 0 {
+		o.WatchedEntries = defaultWatchedEntries
 	}
 	if o.CacheDir == "" {
 		o.CacheDir = defaultCacheDir()

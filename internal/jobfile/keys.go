@@ -153,6 +153,10 @@ var jobFields = []field[jobSpec]{
 		read: readDependencies,
 	},
 	{
+		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/concepts.md. With `false`, every run runs all tasks.",
+		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
+	},
+	{
 		key: "metric", typ: "mapping", doc: "A number that the tasks report, to rank results by.", example: "metric: {name: val_loss, goal: min}",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			s.Metric = &volleyv1.Metric{}

@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,6 +94,7 @@ type loader struct {
 	abs, dir string
 	size     uint64   // number of tasks
 	leftOut  []string // see Loaded.LeftOut
+	watched  []WatchedPath
 	data     *mapData // nil unless the job is a map, and its data could be read
 	// localImage is the job's image if it is a file or directory, and imagePath its absolute path.
 	localImage *image.Local
@@ -105,6 +107,12 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		spec.Name = defaultName(l.abs)
 	}
 	spec.SubmitDir = l.dir
+	if l.o.Register || l.o.singleCommand || forbidsReuse(root) { // such jobs run every time
+		spec.Provenance = nil
+	} else {
+		spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})
+		spec.Provenance.WatchedAt = time.Now().UnixMilli()
+	}
 	if !l.o.Register {
 		l.loadVariables(root)
 	}
@@ -137,6 +145,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
+	out.Watched, out.NoReuse = l.watched, forbidsReuse(root)
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)
@@ -271,7 +280,10 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	if proto.Size(&d.placeUse) > 0 {
 		l.Spec.PlaceUse = &d.placeUse
 	}
-	return list, nil
+	if l.Spec.Provenance != nil && !l.report.failed() {
+		l.watched, err = watchPaths(ctx, programs, root, l.size, d.cache)
+	}
+	return list, err
 }
 
 // maxVariable is the size in bytes of the largest value of an environment

@@ -30,7 +30,8 @@ type programInputs struct {
 	spec    *volleyv1.JobSpec
 	data    *mapData // nil unless the job is a map
 
-	outsideWarnings int // about files outside the project, so far
+	// logs have what the programs were seen to read and write.
+	logs []*project.AccessLog
 	// inferredBytes is the size of the copied files that no program names
 	// directly.
 	inferredBytes int64
@@ -70,6 +71,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 		return nil
 	}
 	f := pi.scanProgram(ctx, root, above)
+	pi.logs = append(pi.logs, f.Log)
 	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
 		return err
 	}
@@ -79,14 +81,14 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 		all = slices.DeleteFunc(all, func(f project.Found) bool {
 			return pi.isImage(f.Path) || f.Outside && (f.Environment || f.Absolute && !pi.isUsersOwn(f.Path))
 		})
-		all = pi.dropWritableDirectories(ctx, all, root, above, at, key)
+		all = pi.dropWritableDirectories(ctx, all, root, above)
 	}
 	return pi.addFound(ctx, f.Log, all, at, key)
 }
 
-// dropWritableDirectories removes the directories that programs reach only through a writable mount. What tasks
-// write there stays, and would be a new input of the next run.
-func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []project.Found, root, above, n *node, path string) []project.Found {
+// dropWritableDirectories leaves to pathWatcher the directories that programs reach only through a writable
+// mount. What tasks write there stays, and would be a new input of the next run.
+func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []project.Found, root, above *node) []project.Found {
 	mayHoldOutputs := func(f project.Found) bool {
 		isInput := f.Dir && !f.Empty && !f.Environment && (!f.Outside || pi.inPlace)
 		return isInput && slices.ContainsFunc(pi.container.GetMounts(), func(m *volleyv1.Mount) bool {
@@ -110,8 +112,8 @@ func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []proj
 	}
 	return slices.DeleteFunc(all, func(f project.Found) bool {
 		drop := mayHoldOutputs(f) && !needed[f.Path]
-		if drop && f.LooksLikeInput() && !pi.inputs.hasItemsBelow(f.Path) {
-			pi.report.warn(n.diag(path, pi.rel(f.Path)+" is in a writable mount: changing it does not rerun tasks", "if tasks only read it, mount it with :ro"))
+		if drop {
+			pi.watcher.inPlaceOnly = append(pi.watcher.inPlaceOnly, f)
 		}
 		return drop
 	})
@@ -196,6 +198,7 @@ func (pi *programInputs) addMounted(root *node) {
 	for _, g := range pi.spec.GetMultiNode().GetGroups() {
 		scan(g.GetCommand(), g.GetRun())
 	}
+	pi.logs = append(pi.logs, f.Log)
 	pi.inputs.why = "used through a mount"
 	for _, found := range f.Log.Files() {
 		if pi.isMounted(found.Path) && !found.Dir && !found.Private && !found.Repository && !pi.isImage(found.Path) && found.Path != pi.jobFile && pi.inputs.items[found.Path] == nil {
@@ -380,7 +383,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 		}
 	}
 	pi.inputs.why, pi.inputs.opened = "", false
-	pi.watcher.warnUnwatched(ctx, append(log.Unwatched(), unwatched...), n, path)
+	pi.watcher.watchDoubtful(ctx, append(log.Unwatched(), unwatched...), n, path)
 	return ctx.Err()
 }
 
@@ -509,22 +512,14 @@ func installedPackages(dir string) []byte {
 
 // addOutsideFile adds a file that tasks read by absolute path. It is not
 // copied, but its content is part of the job's identity. Large data files and
-// directories only get a warning, because they would be read at every
-// submission.
+// directories are left to pathWatcher.
 func (pi *programInputs) addOutsideFile(found project.Found, n *node, path string) {
 	info, err := os.Stat(found.Path)
 	if err == nil && info.Mode().IsRegular() && (info.Size() <= pi.o.FileBytes || !found.Data) && len(pi.inputs.items) < pi.o.SnapshotFiles {
 		pi.inputs.items[found.Path] = &inputItem{abs: found.Path, name: outsideName(found.Path), at: n, path: path, size: info.Size(), why: pi.inputs.currentReason(), kind: outsideFile, opened: true}
 		return
 	}
-	if pi.outsideWarnings++; pi.outsideWarnings > maxUnwatched {
-		return
-	}
-	hint := "write `workdir: .`, which watches it"
-	if found.Dir {
-		hint = "use --fresh after a change; or create a link to it beside the job file, and name the link in `inputs`"
-	}
-	pi.report.warn(n.diag(path, found.Path+" is outside the job file's directory: changing it does not rerun tasks", hint))
+	pi.watcher.inPlaceOnly = append(pi.watcher.inPlaceOnly, found)
 }
 
 // linkRepository gives tasks a link to the project's .git, so that they find

@@ -338,8 +338,8 @@ func TestWholePaths(t *testing.T) {
 				t.Errorf("%s: earlier jobs were without %v", job, in)
 			}
 		}
-		if len(l.Warnings) != strings.Count(want, "!") {
-			t.Errorf("%s: warnings %v", job, l.Warnings)
+		if len(l.Warnings) > 0 || want == "!" && len(l.Watched) != 1 {
+			t.Errorf("%s: warnings %v, watched %v", job, l.Warnings, l.Watched)
 		}
 	}
 	if opened := loadIn(t, dir, "command: [python3, "+dir+"/t.py]", Options{}).Spec.Opened; len(opened) != 2 {

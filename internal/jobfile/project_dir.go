@@ -52,6 +52,14 @@ func (pd *projectDir) rel(p string) string {
 	return p
 }
 
+// nameOf returns a path as volleyv1.Provenance spells it.
+func (pd *projectDir) nameOf(abs string) string {
+	if name, ok := relWithin(pd.dir, abs); ok {
+		return name
+	}
+	return abs
+}
+
 // isVolleyState reports whether a path is part of Volley's own state, which no
 // job may depend on. The outputs of earlier tasks are allowed.
 func (pd *projectDir) isVolleyState(abs string) bool {

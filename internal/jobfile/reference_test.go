@@ -92,6 +92,8 @@ func TestReferenceExamples(t *testing.T) {
 					more = ""
 				}
 				src = fmt.Sprintf("%smap: {%s%s}\n", prog, r.example, more)
+			case "reuse":
+				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
 			case "map.shard":
 				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
 			default:

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/dataset"
@@ -19,8 +18,7 @@ import (
 )
 
 // watcher handles files that tasks read in place. It makes them part of the
-// job's identity, so that changing one reruns the tasks, and warns of those
-// that it cannot tell from outputs.
+// job's identity, so that changing one reruns the tasks.
 type watcher struct {
 	*projectDir
 	report *report
@@ -29,6 +27,8 @@ type watcher struct {
 	// sidecars are those of the records of a map over files. Like the records,
 	// they are covered by the records' identities.
 	sidecars map[string]bool
+	// inPlaceOnly are paths that programs use and that are no inputs: too large, or perhaps outputs.
+	inPlaceOnly []project.Found
 }
 
 const (
@@ -38,8 +38,6 @@ const (
 	maxWatchedFiles = 200
 	// maxListed bounds the entries visited below one directory.
 	maxListed = 50_000
-	// maxUnwatched bounds the paths named in a warning.
-	maxUnwatched = 3
 )
 
 // watchDirectory adds the files of a directory that tasks read in place, except
@@ -111,50 +109,32 @@ func (w *watcher) isCovered(path string, dir bool) bool {
 	return w.inputs.items[path] != nil || path == w.jobFile || w.isImage(path) || w.sidecars[path] || w.data != nil && w.data.set.HasFile(path) || w.ignore().match(path, dir, false)
 }
 
-// warnUnwatched warns of files that tasks may read in place and whose changes
-// would go unnoticed.
-func (w *watcher) warnUnwatched(ctx context.Context, list []project.Found, n *node, path string) {
+// watchDoubtful leaves to pathWatcher the paths that tasks may read in place or write. The project as a
+// whole changes for too many other reasons, and gets a warning.
+func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *node, path string) {
 	declared := map[string]bool{} // directories for which `inputs` says what matters
 	for abs, it := range w.inputs.items {
 		for dir := filepath.Dir(abs); it.isDeclared() && !declared[dir]; dir = filepath.Dir(dir) {
 			declared[dir] = true
 		}
 	}
-	isUnwatched := func(file string) bool {
-		info, err := os.Stat(file)
-		if err != nil || w.isCovered(file, info.IsDir()) || w.isOwnOutput(info) || declared[file] || w.inputs.inWatchedDirectory(file) {
-			return false
-		}
-		if !info.IsDir() {
-			return true
-		}
-		complete, _ := w.eachUnwatched(ctx, file, func(string, fs.FileInfo) bool { return false }) // the caller sees the context end
-		return !complete
-	}
-	var names []string
-	why := ""
 	for _, found := range list {
-		if len(names) <= maxUnwatched && slices.ContainsFunc(project.Glob(found.Path), isUnwatched) {
-			if names = append(names, w.rel(found.Path)); why == "" {
-				why = found.Why
+		switch {
+		case declared[found.Path]:
+		case !dirContains(found.Path, w.base) && !dirContains(found.Path, w.dir):
+			w.inPlaceOnly = append(w.inPlaceOnly, found)
+		default:
+			if complete, _ := w.eachUnwatched(ctx, found.Path, func(string, fs.FileInfo) bool { return false }); complete { // the caller sees the context end
+				continue
 			}
+			what := w.rel(found.Path)
+			if what == "." {
+				what = "the job file's directory"
+			}
+			w.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why),
+				"name what tasks read in `inputs` or reuse.watch"))
 		}
 	}
-	if len(names) == 0 {
-		return
-	}
-	what := names[0]
-	if what == "." {
-		what = "the job file's directory"
-	}
-	message := fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, why)
-	if len(names) > maxUnwatched {
-		names = names[:maxUnwatched]
-		message += "; the same applies to " + strings.Join(names[1:], ", ") + " and more"
-	} else if len(names) > 1 {
-		message += "; the same applies to " + strings.Join(names[1:], ", ")
-	}
-	w.report.warn(n.diag(path, message, "name what tasks read in `inputs`, as in `inputs: ["+strconv.Quote(names[0])+"]`, and what they write in .volleyignore"))
 }
 
 // watchSidecars mixes the sidecar files of a map over files into the identities of

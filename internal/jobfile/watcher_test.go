@@ -25,6 +25,8 @@ type watchCase struct {
 	// want are the inputs without empty directories, separated by commas: those outside as ../x,
 	// and those that tasks get a link to with a @.
 	want string
+	// watched is the path that counts beside them, if that is to be checked.
+	watched string
 	// warning is a part of the only one; empty: there is none.
 	warning string
 	remote  bool
@@ -79,6 +81,9 @@ func checkWatched(t *testing.T, more string, cases map[string]watchCase) {
 			slices.Sort(got)
 			if diff := cmp.Diff(c.want, strings.Join(got, ", ")); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
+			}
+			if c.watched != "" && !slices.ContainsFunc(l.Watched, func(w WatchedPath) bool { return w.Name == c.watched }) {
+				t.Errorf("watched %v, want %s", l.Watched, c.watched)
 			}
 			if c.warning == "" && len(l.Warnings) > 0 || c.warning != "" && (len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message+"; "+l.Warnings[0].Hint, c.warning)) {
 				t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
@@ -197,17 +202,17 @@ func TestWatchedInPlace(t *testing.T) {
 		"written by shell":  {files: with("", "data/1.sum"), job: "run: tool --data data > data/{index}.sum\narray: 2", want: "data/a.txt"},
 		"read back":         {files: with("open(f'o/{x}.json', 'w'); open(f'o/{x}.json')", "o/1.json"), job: python, want: "t.py"},
 		"saved":             {files: with("onnx.export(m, x, 'm.onnx'); os.makedirs('plots')", "m.onnx", "plots/1"), job: python, want: "t.py"},
-		"same directory":    {files: with(""), job: "run: tool --data data --out data", warning: `inputs: ["data/a.txt"]`},
-		"resumed":           {files: with(parser+"torch.load(args.ckpt); torch.save(m, where)", "runs/m.pt"), job: python, want: "t.py", warning: "runs/m.pt"},
+		"same directory":    {files: with(""), job: "run: tool --data data --out data", watched: "data/a.txt"},
+		"resumed":           {files: with(parser+"torch.load(args.ckpt); torch.save(m, where)", "runs/m.pt"), job: python, want: "t.py", watched: "runs/m.pt"},
 		"root":              {files: with("os.listdir(sys.argv[1]); open(f'o/{x}', 'w')"), job: "run: python3 t.py /", want: "t.py"},
 		"folder, listed":    {files: with("os.makedirs('.'); os.listdir(); name + '.png'"), job: python, want: "t.py", warning: "the job file's directory, listed by t.py"},
 		"folder, by ending": {files: with("[f for f in os.listdir() if f.endswith('.csv')]", "x.csv"), job: python, want: "t.py, x.csv"},
-		"perhaps written":   {files: with("os.walk('data'); open(x + '.npy', 'w')", "data/a.npy"), job: python, want: both, warning: `inputs: ["data/a.npy"]`},
-		"only named":        {files: with("lib.use('m.bin')", "m.bin"), job: python, want: "t.py", warning: "m.bin, named by t.py, is not watched"},
+		"perhaps written":   {files: with("os.walk('data'); open(x + '.npy', 'w')", "data/a.npy"), job: python, want: both, watched: "data/a.npy"},
+		"only named":        {files: with("lib.use('m.bin')", "m.bin"), job: python, want: "t.py", watched: "m.bin"},
 		"named, declared":   {files: with("lib.use('m.bin')", "m.bin"), job: python + "\ninputs: [m.bin]", want: "m.bin, t.py"},
 		"named, ignored":    {files: with("lib.use('m.bin')", "m.bin", ".volleyignore=*.bin"), job: python, want: "t.py"},
-		"unknown program":   {files: with(""), job: "run: solver data", warning: `inputs: ["data"]`},
-		"folder":            {files: with(""), job: "run: go run .", warning: `inputs: ["."]`},
+		"unknown program":   {files: with(""), job: "run: solver data", watched: "data"},
+		"folder":            {files: with(""), job: "run: go run .", warning: "reuse.watch"},
 		"records":           {files: with("", "data/more"), job: "run: tool --data data {file}\nmap: {over: data/*.txt}", want: "data/more"},
 	}
 	for _, line := range []string{

@@ -17,7 +17,8 @@
 // mistaking one for an input reruns everything every time. So there are three
 // degrees of certainty. A file that is read is an input unless it is seen to be
 // written. A file that is only named is an input if it looks like one and all
-// of the programs' writes are known. The rest is [AccessLog.Unwatched].
+// of the programs' writes are known. The rest is [AccessLog.Unwatched],
+// which is told apart later, by when it changes.
 //
 // Code outside the project is followed too, except into system directories and
 // installed packages. Tasks use it in place if its path does not depend on

@@ -2,8 +2,6 @@
 
 package project
 
-import "path/filepath"
-
 // Found is a file that a program needs, or a directory with its contents.
 type Found struct {
 	Path string // absolute
@@ -34,12 +32,6 @@ type Found struct {
 	Repository bool
 
 	pos position // where it is first opened
-}
-
-// LooksLikeInput reports whether its name, or the option that names it, suggests an input.
-func (f Found) LooksLikeInput() bool {
-	name := filepath.Base(f.Path)
-	return !isOutputOption(name) && (isInputOption(f.Why) || isInputOption(name) || hasWord(name, inputWord))
 }
 
 // position is a point in a program: a file, a function and a token or offset.

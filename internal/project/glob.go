@@ -33,6 +33,14 @@ func Glob(path string) []string {
 	return visible
 }
 
+// GlobAll returns a path if it exists, and otherwise what it matches as a glob in which `**` crosses directories.
+func GlobAll(path string) []string {
+	if _, err := os.Lstat(path); err == nil {
+		return []string{path}
+	}
+	return globRecursive(path)
+}
+
 func isHiddenMatch(names, pattern []string) bool {
 	for i, name := range names {
 		if strings.HasPrefix(name, ".") && i < len(pattern) && !strings.HasPrefix(pattern[i], ".") {

@@ -129,10 +129,11 @@ var layers = []layer{
 		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
 		reason: "it guesses from a copy of the state; no decision may depend on it",
 	},
+	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal"}, reason: "pure: specs and times of jobs in, verdicts out"},
 	{
 		folder: "coordinator/api",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
+			"proto", "sharding", "internal", "coordinator/internal/reuse", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/starttime", "coordinator/eventlog",
 			"coordinator/auth",

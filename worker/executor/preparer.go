@@ -173,7 +173,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 	if prep.project, err = p.projects.projectOf(j.Spec, prep.inputs, files, without); err != nil {
 		return errors.Join(err, p.stage.Release(prep.inputs))
 	}
-	if checker := inputcheck.New(ctx, watched); checker != nil {
+	if checker := inputcheck.New(ctx, watched, j.Spec); checker != nil {
 		prep.inputCheck = checker
 		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
 	}

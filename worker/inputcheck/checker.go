@@ -10,10 +10,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/provenance"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -39,12 +42,36 @@ type Checker struct {
 	changed   string // name of the input that the last check found changed; empty: none
 }
 
-// New returns a Checker for the inputs that are files used in place; nil: there are none.
-func New(ctx context.Context, inputs []*volleyv1.Input) *Checker {
+// New returns a Checker for those of a job's inputs and watched files that all its tasks read in place;
+// nil: there are none.
+func New(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.JobSpec) *Checker {
+	p := spec.GetProvenance()
+	skipped := map[string]bool{} // by name
+	for _, path := range p.GetOutputs() {
+		skipped[path] = true
+	}
+	for _, w := range p.GetWatched() {
+		skipped[w.GetPath()] = skipped[w.GetPath()] || w.GetMayWrite()
+	}
+	// A dependency may have written them after the submit. The coordinator tells that by their times.
+	asFound := slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending)
 	c := &Checker{ctx: ctx}
+	add := func(name string, in *volleyv1.Input) {
+		if !skipped[name] && !provenance.Ignores(p.GetIgnore(), name) {
+			c.files, skipped[name] = append(c.files, file{name: name, in: in, asFound: asFound}), true
+		}
+	}
 	for _, in := range inputs {
 		if in.GetExternal() != "" && !in.GetDirectory() && len(in.GetDigest()) > 0 {
-			c.files = append(c.files, file{in: in})
+			add(sharding.InputName(in), in)
+		}
+	}
+	for _, w := range p.GetWatched() {
+		if w.FileSize == nil || w.GetCopied() || len(w.GetTasks()) > 0 || !filepath.IsAbs(w.GetPath()) {
+			continue
+		}
+		if _, err := os.Stat(w.GetPath()); err == nil { // else it is not on this node
+			add(w.GetPath(), &volleyv1.Input{External: w.GetPath(), Size: w.GetFileSize(), Digest: w.GetDigest()})
 		}
 	}
 	if len(c.files) == 0 {
@@ -86,7 +113,7 @@ func (c *Checker) check() {
 	c.changed = ""
 	for i := range c.files {
 		if f := &c.files[i]; !f.isUnchanged() && c.changed == "" {
-			c.changed = sharding.InputName(f.in)
+			c.changed = f.name
 		}
 		if c.ctx.Err() != nil {
 			break
@@ -96,9 +123,12 @@ func (c *Checker) check() {
 }
 
 type file struct {
-	in   *volleyv1.Input
-	info fs.FileInfo // when it was last read; nil: never
-	same bool        // its content was as submitted then
+	name string
+	// asFound says that the file counts as it is at the first check, not as it was submitted.
+	asFound bool
+	in      *volleyv1.Input
+	info    fs.FileInfo // when it was last read; nil: never
+	same    bool        // its content was as submitted then
 }
 
 // isUnchanged reports whether the file is as it was submitted. An unreadable file counts as unchanged.
@@ -108,7 +138,8 @@ func (f *file) isUnchanged() bool {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	if f.info == nil || !os.SameFile(info, f.info) || info.Size() != f.info.Size() || !info.ModTime().Equal(f.info.ModTime()) {
-		f.info, f.same = info, f.matchesDigest(info)
+		f.same = f.asFound && f.info == nil || f.matchesDigest(info)
+		f.info = info
 	}
 	return f.same
 }

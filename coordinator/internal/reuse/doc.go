@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package reuse decides whether all that the tasks of an earlier job could have read is as it was:
+// files, watched paths and the results of dependencies. It is pure. The caller compares commands and
+// matches points.
+//
+// Nobody traces what tasks write. Clients record the state of each path at the submit, the coordinator
+// knows when each job ran, and a change is explained by its time:
+//
+//   - before the job began: its tasks have read the new state;
+//   - while it ran: the job's own writing if the path had no files before, or is named as a place to
+//     write. Otherwise it may be the user's edit, and counts as a change;
+//   - after it ended: a change.
+//
+// Times also judge the jobs of clients that recorded nothing. They need the clocks of coordinator and
+// file server to agree; where they do not, a job's own writing counts as a change.
+//
+// The results of a dependency are identified by the tasks that produce them. A task that has yet to
+// run gives a new result, so the submit already knows what would be reused once the dependency has
+// ended, and N_TO_N tasks need not wait for its end.
+package reuse

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reuse
+
+import (
+	"bytes"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/volley-batch/volley/internal/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Never is the time of what has not happened yet.
+const Never = math.MaxInt64
+
+// Job is what a comparison needs of a job. Times are in Unix milliseconds.
+type Job struct {
+	ID   uint64
+	Spec *volleyv1.JobSpec
+	// Started and Stopped are Never until then.
+	Created, Started, Stopped int64
+	Succeeded                 bool
+	// HasResults: a task has succeeded. Reuses: some results are those of earlier jobs.
+	HasResults, Reuses bool
+	Dependencies       []Dependency
+
+	// recordedPaths sets these.
+	paths  map[string]*volleyv1.WatchedPath
+	inputs map[string]bool
+}
+
+// Dependency is a job, or a task of it, on whose results another depends.
+type Dependency struct {
+	ID uint64
+	// Spec is nil if the job was removed.
+	Spec *volleyv1.JobSpec
+	// PairsTasks is set for N_TO_N, and WholeJob if no task starts before that job has ended.
+	PairsTasks, WholeJob bool
+	// Digest identifies the results; nil: not known any more.
+	Digest []byte
+	// Started and Stopped are those of that job. CompleteAt is when the last of the results was produced.
+	Started, Stopped, CompleteAt int64
+}
+
+const (
+	// startLagMS is how much later than the start of its first task a job may count as started.
+	startLagMS = 1000
+	// fileClockTickMS is how much earlier than it happened a file system may date a change.
+	fileClockTickMS = 10
+)
+
+// earliestStart is a time before which no task of the job ran.
+func (j *Job) earliestStart() int64 {
+	if j.Started == Never {
+		return Never
+	}
+	at := max(j.Created, j.Started-startLagMS)
+	for _, d := range j.Dependencies {
+		if d.WholeJob && d.Spec != nil && d.Stopped <= j.Started {
+			at = max(at, d.Stopped)
+		}
+	}
+	return at
+}
+
+// mayHaveWritten reports whether a task of the job may have changed a path at that time.
+func (j *Job) mayHaveWritten(path string, at int64) bool {
+	start := j.earliestStart()
+	if j.Spec.GetProvenance() != nil && start != Never { // it has recorded what was there before
+		start -= fileClockTickMS
+	}
+	return start < at && at <= j.Stopped && !j.dependencyMayHaveWritten(path, at)
+}
+
+// dependencyMayHaveWritten reports whether a dependency that names a path, or works in it, was running at that time.
+func (j *Job) dependencyMayHaveWritten(path string, at int64) bool {
+	abs := provenance.AbsolutePath(j.Spec, path)
+	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
+		if d.Spec == nil || at < d.Started-startLagMS || at > d.Stopped {
+			return false
+		}
+		if dir := d.Spec.GetWorkdir(); dir != "" && provenance.IsWithin(abs, dir) {
+			return true
+		}
+		return slices.ContainsFunc(d.Spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
+			named := provenance.AbsolutePath(d.Spec, w.GetPath())
+			return provenance.Ignores([]string{named}, abs) || provenance.Ignores([]string{abs}, named)
+		})
+	})
+}
+
+// recordedPaths returns the job's inputs and watched paths by name. Inputs that are not watched have no times.
+func (j *Job) recordedPaths() map[string]*volleyv1.WatchedPath {
+	if j.paths != nil {
+		return j.paths
+	}
+	j.paths, j.inputs = map[string]*volleyv1.WatchedPath{}, map[string]bool{}
+	for _, in := range j.Spec.GetInputs() {
+		if !sharding.IsEmptyDir(in) {
+			name := sharding.InputName(in)
+			j.inputs[name] = true
+			j.paths[name] = &volleyv1.WatchedPath{Path: name, Digest: sharding.InputIdentity(in), AlwaysInput: true, Copied: in.GetExternal() == ""}
+		}
+	}
+	for _, w := range j.Spec.GetProvenance().GetWatched() {
+		j.paths[w.GetPath()] = w
+	}
+	return j.paths
+}
+
+// hasInput reports whether a path is among JobSpec.inputs.
+func (j *Job) hasInput(path string) bool { return j.recordedPaths()[path] != nil && j.inputs[path] }
+
+// recordsLike reports whether the job's client has looked at the same paths in the same way as now's has,
+// so that their records can be compared.
+func (j *Job) recordsLike(now *Job) bool {
+	p := j.Spec.GetProvenance()
+	return p.GetWatchedAt() != 0 && slices.Equal(p.GetIgnore(), now.Spec.GetProvenance().GetIgnore())
+}
+
+// changedDependency returns a dependency of now whose results are not those that j had. Pairs of tasks
+// are left to the caller.
+func (j *Job) changedDependency(now *Job) (Dependency, bool) {
+	for _, d := range now.Dependencies {
+		if !d.PairsTasks && !j.HadResultsOf(d) {
+			return d, true
+		}
+	}
+	return Dependency{}, false
+}
+
+// HadResultsOf reports whether the job has worked with all results that d stands for, and no others. If its
+// own dependencies do not say, results count that were complete before it began.
+func (j *Job) HadResultsOf(d Dependency) bool {
+	if !j.KnowsDependencies() {
+		return j.BeganAfter(d.CompleteAt)
+	}
+	return d.CompleteAt <= j.Stopped && slices.ContainsFunc(j.Dependencies, func(had Dependency) bool { return bytes.Equal(had.Digest, d.Digest) })
+}
+
+// KnowsDependencies reports whether the results of any dependency of the job can still be identified.
+func (j *Job) KnowsDependencies() bool {
+	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.Digest != nil })
+}
+
+// BeganAfter reports whether the job has run, and only after that time.
+func (j *Job) BeganAfter(at int64) bool { return j.Started != Never && at <= j.Started }
+
+func (j *Job) pairsTasks() bool {
+	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.PairsTasks })
+}
+
+// commandIdentity is sharding.JobIdentity without the inputs, with the workdir as it is called in the job now.
+func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
+	rest := &volleyv1.JobSpec{} // a shallow copy: the space may have megabytes
+	spec.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		rest.ProtoReflect().Set(field, value)
+		return true
+	})
+	rest.Inputs, rest.Workdir = nil, WorkdirAfterMove(spec, now)
+	return sharding.JobIdentity(rest)
+}
+
+// WorkdirAfterMove returns where the workdir of an earlier job is now, if it has moved with the project.
+func WorkdirAfterMove(earlier, now *volleyv1.JobSpec) string {
+	dir := earlier.GetWorkdir()
+	if dir == "" || dir == now.GetWorkdir() || !provenance.SameFolder(earlier, now) {
+		return dir
+	}
+	rel, err := filepath.Rel(earlier.GetSubmitDir(), dir)
+	if moved := filepath.Join(now.GetSubmitDir(), rel); err == nil && moved == now.GetWorkdir() {
+		return moved
+	}
+	return dir
+}
