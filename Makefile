@@ -62,14 +62,15 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 build: ## Build bin/volley
 	CGO_ENABLED=$(CGO) $(GO) build -o bin/volley ./cmd/volley
 
+# Without the commit in them, they change only with their source, and their results stay done.
 .PHONY: examples
 examples: ## Build the programs that the examples run
-	CGO_ENABLED=0 $(GO) build -o examples/digits/train ./examples/digits
-	CGO_ENABLED=0 $(GO) build -o examples/images/classify ./examples/images
-	CGO_ENABLED=0 $(GO) build -o examples/allreduce/allreduce ./examples/allreduce
-	CGO_ENABLED=0 $(GO) build -o examples/crawler/crawler ./examples/crawler
-	CGO_ENABLED=0 $(GO) build -o examples/heat/heat ./examples/heat
-	CGO_ENABLED=0 $(GO) build -o examples/oracle/oracle ./examples/oracle
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/digits/train ./examples/digits
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/images/classify ./examples/images
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/allreduce/allreduce ./examples/allreduce
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/crawler/crawler ./examples/crawler
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/heat/heat ./examples/heat
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/oracle/oracle ./examples/oracle
 
 .PHONY: demo
 demo: build examples ## Run the digits sweep, embedded, and rank its result
@@ -100,9 +101,9 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
-	$(addprefix ./coordinator/,state scheduler starttime permit rpccode imageshare) \
+	$(addprefix ./coordinator/,internal/reuse state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,awsstack clock cloudformation doctor export idempotency image/imagespec jobfile project ratespec rows table render results robots spacing systemd text usage)
+	$(addprefix ./internal/,awsstack clock cloudformation doctor export idempotency image/imagespec jobfile project provenance ratespec rows table render results robots spacing systemd text usage)
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
@@ -162,7 +163,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
 .PHONY: test-long
 test-long: test-programs ## Run the tests that make test keeps short with all their seeds and at full size
-	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000
+	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000 -reuse-seeds 20
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full

@@ -83,9 +83,9 @@ type counts struct {
 }
 
 // run runs a job file, named as from the top of the repository.
-func (e *example) run(code int, file string) counts {
+func (e *example) run(code int, file string, flags ...string) counts {
 	e.t.Helper()
-	lines := strings.Split(strings.TrimSpace(e.volley(code, "run", path.Base(file), "-o", "json")), "\n")
+	lines := strings.Split(strings.TrimSpace(e.volley(code, append([]string{"run", path.Base(file), "-o", "json"}, flags...)...)), "\n")
 	var c counts
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &c); err != nil {
 		e.t.Fatalf("run %s: the last line of JSON: %v: %q", file, err, lines[len(lines)-1])
@@ -178,6 +178,8 @@ func TestDigits(t *testing.T) {
 		t.Errorf("training the best point again gives val_loss %v, volley has %v", got, losses[0])
 	}
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 36, Succeeded: 36, Skipped: 36})
+	// As in the README.
+	e.want(file, e.run(0, file, "--set", "sweep.params.hidden=[16, 32, 64]"), counts{State: "SUCCEEDED", Total: 56, Succeeded: 56, Skipped: 36})
 }
 
 // TestImages labels all images; the folder of an image says what it shows.

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var reuseSeeds = flag.Int("reuse-seeds", 1, "sequences of random edits in TestReuseEqualsFresh")
+
+var pipelineSteps = []string{"train", "evaluate", "report"}
+
+// pipeline is a project of three jobs, with data and models outside it. Every task prints all that it has read.
+type pipeline struct {
+	folder
+	top   string
+	seeds int
+}
+
+func newPipeline(t *testing.T) *pipeline {
+	t.Helper()
+	p := &pipeline{top: t.TempDir(), seeds: 2}
+	p.folder = folder{t: t, dir: filepath.Join(p.top, "project")}
+	for name, text := range map[string]string{
+		"project/train.sh": `. ./lib.sh
+corpus=$(sed -n 's/^corpus: //p' config.yaml)
+echo train-$1 >> TOP/ran
+echo "$code $(cat words.txt "$corpus"/* "$2") $(grep rate config.yaml)" | tee "$3"
+`,
+		"project/lib.sh":      "code=0\n",
+		"project/words.txt":   "0",
+		"project/config.yaml": "corpus: TOP/corpus\nrate: 0\n",
+		"project/evaluate.sh": "code=0\n. ./score.sh\n",
+		"project/score.sh":    "echo evaluate-$1 >> TOP/ran\necho \"$code $(cat \"$2\" \"$TESTS\"/*)\" | tee \"$3\"\n",
+		"project/report.sh":   "echo report >> TOP/ran\ncat title.txt \"$1\"/*\ndate > report.log\n",
+		"project/title.txt":   "0",
+		"project/report.yaml": "command: [sh, report.sh, TOP/scores]\nworkdir: .\ndependsOn: [{job: evaluate}]\n",
+		"corpus/a":            "0",
+		"tests/a":             "0",
+		"models/.keep":        "",
+		"scores/.keep":        "",
+	} {
+		p.put(name, text)
+	}
+	p.writeSweeps()
+	return p
+}
+
+// put writes a file below the top, or in the project wherever that is now.
+func (p *pipeline) put(name, text string) {
+	p.t.Helper()
+	path := filepath.Join(p.top, name)
+	if inside, ok := strings.CutPrefix(name, "project/"); ok {
+		path = filepath.Join(p.dir, inside)
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "TOP", p.top)), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *pipeline) writeSweeps() {
+	sweep := fmt.Sprintf("sweep: {params: {seed: {int: [0, %d]}}}\n", p.seeds-1)
+	p.put("project/train.yaml", `command: [sh, train.sh, "{seed}", "TOP/splits/{seed}.txt", "TOP/models/{seed}"]`+"\n"+sweep)
+	p.put("project/evaluate.yaml", `command: [sh, evaluate.sh, "{seed}", "TOP/models/{seed}", "TOP/scores/{seed}"]`+"\n"+sweep+
+		"env: {TESTS: TOP/tests}\ndependsOn: [{job: train, type: N_TO_N}]\n")
+	for seed := range p.seeds {
+		name := fmt.Sprintf("splits/%d.txt", seed)
+		if _, err := os.Stat(filepath.Join(p.top, name)); err != nil {
+			p.put(name, "0")
+		}
+	}
+}
+
+// mustRun returns what a command prints.
+func (p *pipeline) mustRun(args ...string) string {
+	p.t.Helper()
+	stdout, stderr, code := p.volley(args...)
+	if code != 0 {
+		p.t.Fatalf("volley %s: exit status %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
+	}
+	return stdout
+}
+
+// runAll runs the steps one after the other, or submits them at once, and returns their plans, what their
+// tasks have printed, and which have run.
+func (p *pipeline) runAll(atOnce, fresh bool) (plans, printed string, ran []string) {
+	p.t.Helper()
+	if atOnce {
+		p.mustRun("submit", fmt.Sprint("--reuse=", !fresh), "train.yaml", "evaluate.yaml", "report.yaml")
+		p.mustRun("wait", "train", "evaluate", "report")
+	}
+	for _, step := range pipelineSteps {
+		if !atOnce {
+			plan, _, _ := strings.Cut(p.mustRun("run", step+".yaml", fmt.Sprint("--fresh=", fresh)), "SUCCEEDED")
+			plans += plan + "\n"
+		}
+		printed += p.mustRun("logs", step, fmt.Sprint("--all=", step != "report"))
+	}
+	ledger := filepath.Join(p.top, "ran")
+	text, _ := os.ReadFile(ledger) // missing if no task has run
+	_ = os.Remove(ledger)
+	return plans, printed, slices.Sorted(slices.Values(strings.Fields(string(text))))
+}
+
+// tasksFrom returns the tasks of a step and of those after it: for one seed, or for all if seed is negative.
+func (p *pipeline) tasksFrom(step string, seed int) (tasks []string) {
+	for _, name := range pipelineSteps[slices.Index(pipelineSteps, step):2] {
+		for s := range p.seeds {
+			if seed < 0 || s == seed {
+				tasks = append(tasks, fmt.Sprint(name, "-", s))
+			}
+		}
+	}
+	return append(tasks, "report")
+}
+
+// pipelineEdits each change a pipeline by a small number, which may be what it was before, and return the
+// tasks that this may touch.
+var pipelineEdits = []struct {
+	name  string
+	apply func(p *pipeline, n int) []string
+}{
+	{"nothing", func(*pipeline, int) []string { return nil }},
+	{"code of train", func(p *pipeline, n int) []string {
+		p.put("project/lib.sh", fmt.Sprintf("code=%d\n", n))
+		return p.tasksFrom("train", -1)
+	}},
+	{"code of evaluate", func(p *pipeline, n int) []string {
+		p.put("project/evaluate.sh", fmt.Sprintf("code=%d\n. ./score.sh\n", n))
+		return p.tasksFrom("evaluate", -1)
+	}},
+	{"data in the project", func(p *pipeline, n int) []string {
+		p.put("project/words.txt", fmt.Sprint(n))
+		return p.tasksFrom("train", -1)
+	}},
+	{"data used in place", func(p *pipeline, n int) []string {
+		p.put("project/title.txt", fmt.Sprint(n))
+		return []string{"report"}
+	}},
+	{"folder that the configuration names", func(p *pipeline, n int) []string {
+		p.put(fmt.Sprint("corpus/", n%2), fmt.Sprint(n))
+		return p.tasksFrom("train", -1)
+	}},
+	{"folder that env names", func(p *pipeline, n int) []string {
+		if p.put("tests/b", fmt.Sprint(n)); n == 0 {
+			_ = os.Remove(filepath.Join(p.top, "tests/b"))
+		}
+		return p.tasksFrom("evaluate", -1)
+	}},
+	{"file of one point", func(p *pipeline, n int) []string {
+		p.put("splits/1.txt", fmt.Sprint(n))
+		return p.tasksFrom("train", 1)
+	}},
+	{"configuration", func(p *pipeline, n int) []string {
+		p.put("project/config.yaml", fmt.Sprintf("corpus: TOP/corpus\nrate: %d\n", n))
+		return p.tasksFrom("train", -1)
+	}},
+	{"one more point", func(p *pipeline, _ int) []string {
+		p.seeds++
+		p.writeSweeps()
+		return p.tasksFrom("train", p.seeds-1)
+	}},
+	{"upstream job", func(p *pipeline, _ int) []string {
+		p.mustRun("run", "--fresh", "train.yaml")
+		return p.tasksFrom("train", -1)
+	}},
+	{"own output", func(p *pipeline, n int) []string {
+		p.put("project/report.log", fmt.Sprint(n))
+		return nil
+	}},
+	{"moved project", func(p *pipeline, _ int) []string {
+		if err := os.Rename(p.dir, p.dir+"-moved"); err != nil {
+			p.t.Fatal(err)
+		}
+		p.dir += "-moved"
+		return nil
+	}},
+}
+
+// TestReuseEqualsFresh makes the same random edits to two pipelines, of which one reuses results and the
+// other runs everything. They must print the same, and the first must run only what an edit has touched.
+func TestReuseEqualsFresh(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(*reuseSeeds) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(seed, 36))
+			reusing, fresh := newPipeline(t), newPipeline(t)
+			reusing.runAll(random.IntN(2) == 0, false)
+			fresh.runAll(true, true)
+			// Each edit comes at least once, some with another.
+			for _, first := range random.Perm(len(pipelineEdits)) {
+				var names, touched []string
+				for _, e := range []int{first, random.IntN(len(pipelineEdits))}[:1+random.IntN(2)] {
+					n := random.IntN(3)
+					names = append(names, fmt.Sprint(pipelineEdits[e].name, " ", n))
+					pipelineEdits[e].apply(fresh, n)
+					touched = append(touched, pipelineEdits[e].apply(reusing, n)...)
+				}
+				atOnce := random.IntN(2) == 0
+				plans, got, ran := reusing.runAll(atOnce, false)
+				t.Logf("%q, at once %v: ran %v\n%s", names, atOnce, ran, plans)
+				if _, want, _ := fresh.runAll(false, true); got != want {
+					t.Fatalf("printed\n%s\nwith --fresh\n%s", got, want)
+				}
+				if needless := slices.DeleteFunc(slices.Clone(ran), func(task string) bool { return slices.Contains(touched, task) }); len(needless) > 0 {
+					t.Fatalf("no edit has touched %v", needless)
+				}
+				if strings.HasPrefix(names[len(names)-1], "upstream job") && !slices.Contains(ran, "evaluate-0") {
+					t.Fatal("the evaluation of new models did not run")
+				}
+			}
+		})
+	}
+}
