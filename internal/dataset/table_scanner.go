@@ -24,6 +24,8 @@ const maxWarnings = 8
 type tableScanner struct {
 	*builder
 	options table.Options
+	// areWorkbooks: the files are. Once they are copied, options are those of the copies.
+	areWorkbooks bool
 
 	identities identityQueue
 	marks      markList
@@ -67,6 +69,8 @@ func (s *tableScanner) scanAll() error {
 	}
 	switch over := s.m.GetOver(); {
 	case s.data.GetRecords() > 0:
+	case s.areWorkbooks:
+		return overError(over, "no records: the sheet has no row below a header")
 	case s.found.n > 1:
 		return overError(over, "no records: all %d files are empty", s.found.n)
 	case s.header != nil:
@@ -114,9 +118,9 @@ func (s *tableScanner) addPartitionColumns() error {
 // read from the copies, which so cannot differ from what was indexed. The copy of a workbook is its sheet
 // as JSON lines, so that no worker has to unpack it.
 func (s *tableScanner) copyFiles() ([]copiedFile, error) {
-	areWorkbooks := s.options.IsWorkbook(s.found.at(0).name) // several files have a format
+	s.areWorkbooks = s.options.IsWorkbook(s.found.at(0).name) // several files have a format
 	if limit := limitOr(s.o.CopyBytes, maxCopyBytes); s.bytes > limit {
-		if areWorkbooks {
+		if s.areWorkbooks {
 			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
 		}
 		return nil, nil
@@ -129,7 +133,7 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 		copies[i] = copiedFile{copy: len(s.data.GetCopies()) + 1, offset: s.blobs.size - s.blobs.from}
 		content, err := s.at.open(s.ctx, f)
 		if err == nil {
-			if areWorkbooks {
+			if s.areWorkbooks {
 				copies[i].size, err = s.copySheet(table.Source{Name: s.at.label(f), Data: content, Size: f.size})
 			} else {
 				copies[i].size = f.size
@@ -144,7 +148,7 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 			s.data.Copies = append(s.data.Copies, s.blobs.endBlob())
 		}
 	}
-	if areWorkbooks {
+	if s.areWorkbooks {
 		s.options = table.Options{Format: table.JSONLines}
 	}
 	return copies, nil

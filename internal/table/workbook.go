@@ -14,8 +14,7 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// maxUnpackedWorkbook is in bytes, and bounds both the XML and the records. The library holds a sheet
-// in memory, at about ten times the size of its XML.
+// maxUnpackedWorkbook is in bytes, and bounds both the XML and the records. Both are held in memory.
 const maxUnpackedWorkbook = 128 << 20
 
 const hintLargeWorkbook = "save the sheet as CSV UTF-8"
@@ -36,12 +35,12 @@ func ReadSheet(src Source, o Options) (jsonLines []byte, warnings []Warning, err
 			err = damagedWorkbook(src.Name, fmt.Errorf("%v", cause))
 		}
 	}()
-	book, err := openWorkbook(src)
+	book, archive, err := openWorkbook(src)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() { _ = book.Close() }() // opened for reading
-	s := &sheetReader{file: src.Name, book: book, formats: map[int]numberFormat{}}
+	s := &sheetReader{file: src.Name, book: book, archive: archive, formats: map[int]numberFormat{}}
 	if err := s.chooseSheet(o.Sheet); err != nil {
 		return nil, nil, err
 	}
@@ -60,37 +59,37 @@ func damagedWorkbook(name string, cause error) error {
 	return &Error{Name: name, Msg: fmt.Sprintf("this workbook is damaged: %v", cause), Hint: "was the file copied whole?"}
 }
 
-func openWorkbook(src Source) (*excelize.File, error) {
+func openWorkbook(src Source) (*excelize.File, *zip.Reader, error) {
 	head, err := (&input{src: src}).head()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if !bytes.HasPrefix(head, []byte(zipMagic)) {
 		if err := refuseForeign(src.Name, head); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		return nil, &Error{Name: src.Name, Msg: "this is not an Excel workbook (.xlsx)", Hint: "say what it is with `format`"}
+		return nil, nil, &Error{Name: src.Name, Msg: "this is not an Excel workbook (.xlsx)", Hint: "say what it is with `format`"}
 	}
 	archive, err := zip.NewReader(src, src.Size)
 	if err != nil {
-		return nil, damagedWorkbook(src.Name, err)
+		return nil, nil, damagedWorkbook(src.Name, err)
 	}
 	if !slices.ContainsFunc(archive.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, "workbook.xml") }) {
-		return nil, &Error{Name: src.Name, Msg: "this is a zip archive or a workbook of another kind than .xlsx", Hint: "save it as .xlsx or as CSV UTF-8"}
+		return nil, nil, &Error{Name: src.Name, Msg: "this is a zip archive or a workbook of another kind than .xlsx", Hint: "save it as .xlsx or as CSV UTF-8"}
 	}
 	var unpacked uint64
 	for _, f := range archive.File {
 		unpacked += min(f.UncompressedSize64, maxUnpackedWorkbook+1)
 	}
 	if unpacked > maxUnpackedWorkbook {
-		return nil, workbookTooLarge(src.Name)
+		return nil, nil, workbookTooLarge(src.Name)
 	}
 	book, err := excelize.OpenReader(io.NewSectionReader(src, 0, src.Size),
 		excelize.Options{RawCellValue: true, UnzipSizeLimit: maxUnpackedWorkbook, UnzipXMLSizeLimit: maxUnpackedWorkbook})
 	if err != nil {
-		return nil, damagedWorkbook(src.Name, err)
+		return nil, nil, damagedWorkbook(src.Name, err)
 	}
-	return book, nil
+	return book, archive, nil
 }
 
 func workbookTooLarge(name string) error {
@@ -133,6 +132,7 @@ func sheetRecords(name string, rows [][]string, head Head) (jsonLines []byte, wa
 	if !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
+	warnings = append(r.Warnings(), warnOfNumbersAsText(name, rows, recordLines)...)
 	written := int64(1)
 	for _, line := range recordLines {
 		jsonLines = append(jsonLines, strings.Repeat("\n", int(line-written))...)
@@ -148,7 +148,29 @@ func sheetRecords(name string, rows [][]string, head Head) (jsonLines []byte, wa
 			return nil, nil, workbookTooLarge(name)
 		}
 	}
-	return jsonLines, r.Warnings(), nil
+	return jsonLines, warnings, nil
+}
+
+// warnOfNumbersAsText warns of the first text such as 1,200 in a column that has numbers, among the given rows.
+func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []Warning {
+	var hasNumbers [MaxColumns]bool
+	for _, line := range lines {
+		for i, cell := range rows[line-1] {
+			hasNumbers[i] = hasNumbers[i] || cell != "" && (cell[0] == '-' || cell[0]-'0' <= 9)
+		}
+	}
+	for _, line := range lines {
+		for i, cell := range rows[line-1] {
+			if hasNumbers[i] && strings.HasPrefix(cell, `"`) && amount.MatchString(cell) {
+				column, _ := excelize.ColumnNumberToName(i + 1) // it is below MaxColumns
+				return []Warning{{Error{
+					Name: name, Line: line, Msg: fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
+					Hint: "convert it to a number; if it is meant so, name the sheet with `sheet`",
+				}, "sheet"}}
+			}
+		}
+	}
+	return nil
 }
 
 // appendAsCSV appends a cell, which is JSON, as a cell of CSV without line ends and spaces around it.

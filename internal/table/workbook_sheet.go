@@ -3,6 +3,7 @@
 package table
 
 import (
+	"archive/zip"
 	"cmp"
 	"fmt"
 	"slices"
@@ -14,9 +15,11 @@ import (
 
 // sheetReader reads the cells of one sheet of a workbook, as JSON.
 type sheetReader struct {
-	file  string
-	book  *excelize.File
-	sheet string
+	file string
+	book *excelize.File
+	// archive is the same file, for what the library does not tell.
+	archive *zip.Reader
+	sheet   string
 	// date1904: dates count from 1904, as in old workbooks of the Mac.
 	date1904 bool
 	// uncomputed: the writer has left it to Excel to compute the formulas.
@@ -99,18 +102,15 @@ func (s *sheetReader) readRows(skip int64) (all [][]string, err error) {
 	}
 	s.date1904 = properties.Date1904 != nil && *properties.Date1904
 	s.uncomputed = calculation.FullCalcOnLoad != nil && *calculation.FullCalcOnLoad
-	rows, err := s.book.Rows(s.sheet) // first: once the sheet is loaded, this would write it out again
+	markup, err := s.markup()
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.book.Rows(s.sheet)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // opened for reading
-	merged, err := s.book.GetMergeCells(s.sheet, true)
-	if err == nil { // or the library searches them for each cell
-		err = s.book.UnmergeCell(s.sheet, "A1", "XFD"+strconv.Itoa(excelize.TotalRows))
-	}
-	if err != nil {
-		return nil, err
-	}
 	size := 0
 	for rows.Next() {
 		number, hidden := len(all)+1, rows.GetRowOpts().Hidden
@@ -121,11 +121,16 @@ func (s *sheetReader) readRows(skip int64) (all [][]string, err error) {
 		if int64(number) <= skip {
 			cells = nil
 		}
-		if cells, err = s.typeRow(number, cells); err != nil {
+		inRow := 0
+		for inRow < len(markup.cells) && int(markup.cells[inRow].row) <= number {
+			inRow++
+		}
+		if cells, err = s.typeRow(number, cells, markup.cells[:inRow]); err != nil {
 			return nil, err
 		}
+		markup.cells = markup.cells[inRow:]
 		for _, cell := range cells {
-			size += len(cell) + 1
+			size += len(cell) + len(`"a":,`) // as in a record
 		}
 		if size > maxUnpackedWorkbook {
 			return nil, workbookTooLarge(s.file)
@@ -134,16 +139,17 @@ func (s *sheetReader) readRows(skip int64) (all [][]string, err error) {
 			s.warn(number, "sheet", "this row is hidden or filtered out, but is read like the others", "delete the rows that are not to run; if all are, name the sheet with `sheet`")
 		}
 	}
-	fillMergedCells(all, merged)
+	fillMergedCells(all, markup.merged)
 	return all, rows.Error()
 }
 
 // fillMergedCells gives the value of a cell that spans rows to each of them that has other values.
-func fillMergedCells(rows [][]string, merged []excelize.MergeCell) {
-	for _, m := range merged {
-		column, top, _ := excelize.CellNameToCoordinates(m.GetStartAxis()) // the library has parsed them before
-		_, bottom, _ := excelize.CellNameToCoordinates(m.GetEndAxis())
-		if top > len(rows) || column > len(rows[top-1]) || rows[top-1][column-1] == "" {
+func fillMergedCells(rows [][]string, merged []string) {
+	for _, cells := range merged {
+		first, last, _ := strings.Cut(cells, ":")
+		column, top, err := excelize.CellNameToCoordinates(first)
+		_, bottom, _ := excelize.CellNameToCoordinates(last) // without one, it is no range
+		if err != nil || top > len(rows) || column > len(rows[top-1]) || rows[top-1][column-1] == "" {
 			continue
 		}
 		for i := top; i < min(bottom, len(rows)); i++ {
@@ -155,19 +161,34 @@ func fillMergedCells(rows [][]string, merged []excelize.MergeCell) {
 	}
 }
 
-// typeRow replaces the stored values of a row with JSON. A row of nothing but spaces has no cells.
-func (s *sheetReader) typeRow(row int, cells []string) (_ []string, err error) {
-	if len(cells) > MaxColumns {
+// markup reads that of the sheet.
+func (s *sheetReader) markup() (sheetMarkup, error) {
+	for _, sheet := range s.book.WorkBook.Sheets.Sheet {
+		if sheet.Name == s.sheet {
+			return readSheetMarkup(s.archive, sheet.ID)
+		}
+	}
+	return sheetMarkup{}, fmt.Errorf("the sheet %s is not listed", clip(s.sheet))
+}
+
+// typeRow returns the stored values of a row as JSON. A row of nothing but spaces has no cells.
+func (s *sheetReader) typeRow(row int, stored []string, markup []cellMarkup) (cells []string, err error) {
+	if len(stored) > MaxColumns {
 		return nil, &Error{Name: s.file, Line: int64(row), Msg: fmt.Sprintf("more than %d columns", MaxColumns)}
 	}
+	cells = make([]string, len(stored))
 	filled, blank := 0, true
-	for i, stored := range cells {
-		blank = blank && strings.TrimSpace(stored) == ""
-		if cells[i], err = s.typeCell(i+1, row, stored); err != nil {
+	for _, m := range markup {
+		i := int(m.column) - 1
+		if i >= len(stored) {
+			continue
+		}
+		blank = blank && strings.TrimSpace(stored[i]) == ""
+		if cells[i], err = s.typeCell(m, stored[i]); err != nil {
 			return nil, err
 		}
 		if cells[i] != "" {
-			filled = i + 1
+			filled = max(filled, i+1)
 		}
 	}
 	if blank {
@@ -177,52 +198,34 @@ func (s *sheetReader) typeRow(row int, cells []string) (_ []string, err error) {
 }
 
 // typeCell returns the JSON for the stored value of a cell, which for a formula is its last result.
-func (s *sheetReader) typeCell(column, row int, stored string) (string, error) {
-	cell, err := excelize.CoordinatesToCellName(column, row)
-	if err != nil {
-		return "", err
+func (s *sheetReader) typeCell(m cellMarkup, stored string) (string, error) {
+	const saveHint = "open the workbook in Excel or LibreOffice, and save it"
+	name := func() string {
+		cell, _ := excelize.CoordinatesToCellName(int(m.column), int(m.row)) // they are within its limits
+		return cell
 	}
-	kind, err := s.book.GetCellType(s.sheet, cell)
-	if err != nil {
-		return "", err
-	}
-	switch kind {
-	case excelize.CellTypeUnset, excelize.CellTypeNumber:
-		return s.typeNumber(cell, row, stored)
-	case excelize.CellTypeBool:
-		return strconv.FormatBool(stored == "1" || stored == "true"), nil
-	case excelize.CellTypeError:
-		s.warn(row, "sheet", fmt.Sprintf("the cell %s has the error %s, which tasks get as text", cell, clip(stored)), "mend its formula; if it is meant so, name the sheet with `sheet`")
-	default:
-	}
-	if stored == "" {
+	isNumber := m.kind == excelize.CellTypeNumber
+	switch {
+	case isNumber && m.hasFormula && stored == "": // as openpyxl writes it
+		return "", &Error{Name: s.file, Line: int64(m.row), Msg: fmt.Sprintf("the formula in %s was never computed", name()), Hint: saveHint}
+	case isNumber && m.hasFormula && stored == "0" && s.uncomputed: // as XlsxWriter does
+		s.warn(int(m.row), "", fmt.Sprintf("the formula in %s may never have been computed: tasks get 0", name()), saveHint)
+	case stored == "":
 		return "", nil
+	case m.kind == excelize.CellTypeBool:
+		return strconv.FormatBool(stored == "1" || stored == "true"), nil
+	case m.kind == excelize.CellTypeError:
+		s.warn(int(m.row), "sheet", fmt.Sprintf("the cell %s has the error %s, which tasks get as text", name(), clip(stored)),
+			"mend its formula; if it is meant so, name the sheet with `sheet`")
 	}
-	return string(appendString(nil, stored)), nil
-}
-
-func (s *sheetReader) typeNumber(cell string, row int, stored string) (string, error) {
-	if stored == "" || stored == "0" && s.uncomputed { // what openpyxl and XlsxWriter store for a formula
-		const hint = "open the workbook in Excel or LibreOffice, and save it"
-		formula, err := s.book.GetCellFormula(s.sheet, cell)
-		switch {
-		case err != nil || formula == "" && stored == "":
-			return "", err
-		case stored == "":
-			return "", &Error{Name: s.file, Line: int64(row), Msg: fmt.Sprintf("the formula in %s was never computed", cell), Hint: hint}
-		case formula != "":
-			s.warn(row, "", fmt.Sprintf("the formula in %s may never have been computed: tasks get 0", cell), hint)
-		}
+	if !isNumber {
+		return string(appendString(nil, stored)), nil
 	}
-	id, err := s.book.GetCellStyle(s.sheet, cell)
-	if err != nil {
-		return "", err
-	}
-	format, known := s.formats[id]
+	format, known := s.formats[int(m.style)]
 	if !known {
-		style, _ := s.book.GetStyle(id) // a workbook need not have styles
+		style, _ := s.book.GetStyle(int(m.style)) // a workbook need not have styles
 		format = formatOfStyle(cmp.Or(style, &excelize.Style{}))
-		s.formats[id] = format
+		s.formats[int(m.style)] = format
 	}
 	return format.toJSON(stored, s.date1904), nil
 }

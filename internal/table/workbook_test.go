@@ -54,12 +54,13 @@ func TestSheet(t *testing.T) {
 			name: "types", rows: [][]any{{"n", "two\nlines", "id", "ok", "day"}, {0.30000000000000004, " a\n\"b\"", "007", true, time.Date(2024, 2, 29, 12, 30, 0, 0, time.UTC)}},
 			want: "\n" + `{"n":0.3,"two lines":" a\n\"b\"","id":"007","ok":true,"day":"2024-02-29T12:30:00"}`,
 		},
-		{name: "margins and empty rows", rows: [][]any{{}, {nil, "id"}, {nil, "5"}, {nil, " "}, {nil, 6}}, want: "\n\n" + `{"id":"5"}` + "\n\n" + `{"id":6}`},
+		{name: "margins and empty rows", rows: [][]any{{}, {nil, "id"}, {nil, 5}, {nil, " "}, {nil, 6}}, want: "\n\n" + `{"id":5}` + "\n\n" + `{"id":6}`},
 		{name: "title", rows: [][]any{{"Runs"}, {}, {"a", "b"}, {1, 2}}, message: "d.xlsx:1: this line looks like a title"},
 		{name: "skip", rows: [][]any{{"Runs"}, {}, {nil, "a"}, {nil, 1}}, o: Options{Head: Head{Skip: 2}}, want: "\n\n\n" + `{"a":1}`},
 		{name: "no header", rows: [][]any{{1, "a"}}, o: Options{Head: Head{NoHeader: true, Names: []string{"n", "k"}}}, want: `{"n":1,"k":"a"}`},
 		{name: "same names", rows: [][]any{{"a", "a"}, {1, 2}}, message: "have the same name"},
 		{name: "empty"},
+		{name: "number as text", rows: [][]any{{"n"}, {"1,200"}, {5}}, want: "\n" + `{"n":"1,200"}` + "\n" + `{"n":5}`, message: `d.xlsx:2: the cell A2 is the text "1,200"`},
 		{name: "several sheets", rows: small, edit: addSheet, want: ofSmall, message: `only the sheet "Sheet1" is read, not "More"`},
 		{name: "first sheet empty", edit: addSheet, want: "\n" + `{"x":5}`},
 		{name: "named sheet", rows: small, edit: addSheet, o: Options{Sheet: "more"}, want: "\n" + `{"x":5}`},
@@ -110,6 +111,7 @@ func TestSheetFormulas(t *testing.T) {
 		`<c r="A2" t="str"><f>"0"&amp;7</f><v>07</v></c>`:        `{"v":"07"}`,
 		`<c r="A2" t="e"><f>1/0</f><v>#DIV/0!</v></c>`:           `d.xlsx:2: the cell A2 has the error "#DIV/0!"`,
 		`<c r="A2"><f>1+1</f><v></v></c>`:                        "d.xlsx:2: the formula in A2 was never computed",
+		`<c t="b"><v>1</v></c><c r="XFD2" s="0"/>`:               `{"v":true}`,
 		`<c r="A2"><v>1</c>`:                                     "d.xlsx: this workbook is damaged",
 	} {
 		got, warnings, err := ReadSheet(withPart(t, "xl/worksheets/sheet1.xml", `<worksheet xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"><sheetData>`+
