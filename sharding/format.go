@@ -127,6 +127,8 @@ func (f *Format) formatNumber(text string) (string, error) {
 	case f.verb != 0 || f.precision >= 0 && !isInteger:
 		x, _ := strconv.ParseFloat(unsigned, 64) // out of range is infinite, as in Python
 		digits = f.formatFloat(x)
+	case !isInteger && unsigned[0] <= '9':
+		digits = f.withPoint(digits)
 	}
 	if mantissa, _, _ := strings.Cut(strings.ToLower(digits), "e"); f.noNegativeZero && strings.Trim(mantissa, "0.%") == "" {
 		negative = false

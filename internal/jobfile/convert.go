@@ -104,6 +104,11 @@ func (c *converter) mapping(n *node, values []*ast.MappingValueNode) {
 			c.fail(firstPos(v.Key), 1, "a key must be a scalar, not a list or a mapping", "")
 			continue
 		}
+		if last := len(n.entries) - 1; last >= 0 && v.Value.GetToken().Type == token.ImplicitNullType && isFractionOf(n.entries[last].val, key) {
+			number := n.entries[last].val
+			c.diags = append(c.diags, number.diag("", "a comma ends the value here", writeHint(number.text+"."+key.text)))
+			continue
+		}
 		if first := seen[key.text]; first != nil {
 			c.diags = append(c.diags, key.diag("", fmt.Sprintf("duplicate key %q, first defined on line %d", clip(key.text, 60), first.line), "remove one of them"))
 			continue
@@ -114,6 +119,11 @@ func (c *converter) mapping(n *node, values []*ast.MappingValueNode) {
 	for _, m := range merges {
 		c.merge(n, seen, m)
 	}
+}
+
+// isFractionOf reports whether YAML has split a value at its decimal comma: {memory: 2,5GB} has the key 5GB.
+func isFractionOf(number, key *node) bool {
+	return number.kind == kindInt && key.line == number.line && key.col == number.col+len(number.text)+1 && key.style == stylePlain && key.text != "" && isInteger(key.text[:1], 10)
 }
 
 // merge adds the entries of a `<<:` value that n does not have itself.

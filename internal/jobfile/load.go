@@ -140,7 +140,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
-	addSlurmVariables(l.report, spec, root, base)
+	addSlurmVariables(l.report, spec, root, base, inputs)
 	spec.HasFormats = sharding.HasFormats(spec)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)

@@ -166,6 +166,7 @@ func TestSlipsAreNamed(t *testing.T) {
 		"run: echo\nresources: {memory: '2,5GB'}":                                      "hint: write 2.5GB",
 		"run: echo\nresources: {memory: '1,024MB'}":                                    "hint: write 1024MB or 1.024MB",
 		"run: echo\nresources: {cpu: '0,5'}":                                           "hint: write 0.5",
+		"run: echo\nresources: {memory: 2,5GB}":                                        "hint: write 2.5GB",
 		"run: echo\ntimeout: 1,5h":                                                     "hint: write 1.5h",
 		"run: echo\nmap: {over: data\\c.csv}":                                          "write data/c.csv",
 		"run: echo\nmap: {over: data\\*.csv}":                                          "write data/*.csv",

@@ -46,8 +46,8 @@ func parseFormatted(sc scope, text string, b braced) formatted {
 	case !f.isValid:
 	case isPythonField(text, b):
 		f.whyText = "it is left to Python's own formatting; for Volley's, put it into a plain string"
-	case json.Valid([]byte(spec)):
-		f.whyText = fmt.Sprintf("it reads like JSON; for a format add a type or an alignment, as in {%s:>%s}", name, strings.TrimLeft(spec, " -"))
+	case json.Valid([]byte(spec)), spec[0] == ' ' && len(spec) <= len(" n"):
+		f.whyText = fmt.Sprintf("it reads like JSON; for a format add an alignment: {%s:>%s}", name, spec)
 	}
 	return f
 }

@@ -16,6 +16,7 @@ func TestFormatsInBraces(t *testing.T) {
 		{text: "{{index:03d}} {{{index:03d}}}", want: "{index:03d} {{{index!:03d}}}"},
 		{text: `${index:03} {x:.x} {x: 1, y: 2} {a:1} {loss:s} f"{loss:.3f}" {{loss:.3f}}`},
 		{text: "{size:10}", warning: "{size:>10}"},
+		{text: "{size: n}", warning: "reads like JSON"},
 		{text: `print(f"{size:.1f} MB")`, warning: "Python's own"},
 		{text: `"{size:.1f}".format(size=1)`, warning: "Python's own"},
 		{text: "{index:%03d}", warning: "a format as in Python"},

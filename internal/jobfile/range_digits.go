@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -28,8 +29,10 @@ func spellRange(d *decoder, ends *node, path string, p *volleyv1.Param) {
 		return
 	}
 	if steps > maxListedSteps {
-		d.warn(ends.diag(path, fmt.Sprintf("with more than %d steps, whole numbers are passed without a fraction: 1 for 1.0", maxListedSteps),
-			fmt.Sprintf("if that matters, give a format: {%s:.9f}", p.GetName())))
+		if math.Floor(r.GetMax()) >= r.GetMin() {
+			d.warn(ends.diag(path, fmt.Sprintf("with more than %d steps, whole numbers are passed without a fraction: 1 for 1.0", maxListedSteps),
+				fmt.Sprintf("if that matters, give a format: {%s:.9f}", p.GetName())))
+		}
 		return
 	}
 	alone := &volleyv1.FloatRange{Min: r.GetMin(), Max: r.GetMax(), Scale: r.GetScale(), Steps: steps}

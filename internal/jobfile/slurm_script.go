@@ -13,6 +13,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// maxScriptBytes bounds what is read of a script, and the other files that are searched for variables.
+const maxScriptBytes = 256 << 10
+
 var (
 	shellNameRE = lazyregexp.New(`^((ba|da|k|z|c|tc)?sh|source|\.|exec)$`)
 	srunRE      = lazyregexp.New(`(?m)^[^#\n]*\bsrun\s`)
@@ -21,35 +24,57 @@ var (
 // addSlurmVariables sets JobSpec.slurm_env if the job runs a script for Slurm. Other jobs get none of Slurm's
 // variables: by those MPI, PyTorch Lightning and submitit decide how to start processes. base is the directory
 // that paths in the command are relative to.
-func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base string) {
+func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base string, inputs []*inputItem) {
 	script := findSlurmScript(spec, base)
 	if script == "" || spec.GetMultiNode() != nil {
 		return
 	}
 	spec.SlurmEnv = true
-	// These are part of the job's identity, so only a script that names one gets it. With SLURM_NTASKS,
-	// PyTorch Lightning would also start no processes of its own.
-	tasksPerNode := cmp.Or(slurm.optionValue(script, "--ntasks-per-node"), "1")
-	if _, err := strconv.Atoi(tasksPerNode); err != nil {
-		tasksPerNode = "1"
-	}
-	tasks := slurm.optionValue(script, "--ntasks", "-n")
-	if _, err := strconv.Atoi(tasks); err != nil {
-		tasks = tasksPerNode
-	}
-	variables := []*volleyv1.EnvVar{{Name: "SLURM_NTASKS", Value: tasks}, {Name: "SLURM_NPROCS", Value: tasks}, {Name: "SLURM_NTASKS_PER_NODE", Value: tasksPerNode}}
+	// The others are part of the job's identity, so it gets only those that it names. Libraries also take
+	// those of ranks for a sign that srun has started them.
+	addNamedVariables(spec, slurmRankVariables(script), script)
 	if n := spec.GetSpace().GetArray(); n > 0 {
-		variables = append(variables, slurmArrayVariables(0, int(n-1), 1)...)
-	}
-	for _, v := range variables {
-		isSet := slices.ContainsFunc(spec.GetEnv(), func(e *volleyv1.EnvVar) bool { return e.GetName() == v.GetName() }) ||
-			slices.ContainsFunc(spec.GetSecrets(), func(s *volleyv1.Secret) bool { return s.GetName() == v.GetName() })
-		if !isSet && strings.Contains(script, v.GetName()) {
-			spec.Env = append(spec.Env, v)
+		variables := slurmArrayVariables(0, int(n-1), 1)
+		addNamedVariables(spec, variables, script)
+		for _, it := range inputs {
+			if it.size <= maxScriptBytes {
+				addNamedVariables(spec, variables, string(readPrefix(it.abs, it.size)))
+			}
 		}
 	}
 	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && srunRE.MatchString(script) {
 		r.warn(at.diag("command", "the script calls srun, which works only under Slurm", "start the program without it; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
+	}
+}
+
+// addNamedVariables adds the variables whose names are in text, unless the job has them.
+func addNamedVariables(spec *volleyv1.JobSpec, variables []*volleyv1.EnvVar, text string) {
+	for _, v := range variables {
+		isSet := slices.ContainsFunc(spec.GetEnv(), func(e *volleyv1.EnvVar) bool { return e.GetName() == v.GetName() }) ||
+			slices.ContainsFunc(spec.GetSecrets(), func(s *volleyv1.Secret) bool { return s.GetName() == v.GetName() })
+		if !isSet && strings.Contains(text, v.GetName()) {
+			spec.Env = append(spec.Env, v)
+		}
+	}
+}
+
+// slurmRankVariables describe the processes that a script asks for, of which it is the first.
+func slurmRankVariables(script string) []*volleyv1.EnvVar {
+	count := func(fallback string, flags ...string) string {
+		if value := slurm.optionValue(script, flags...); isInteger(value, 10) {
+			return value
+		}
+		return fallback
+	}
+	perNode := count("1", "--ntasks-per-node")
+	all := count(perNode, "--ntasks", "-n")
+	return []*volleyv1.EnvVar{
+		{Name: "SLURM_NTASKS", Value: all},
+		{Name: "SLURM_NPROCS", Value: all},
+		{Name: "SLURM_NTASKS_PER_NODE", Value: perNode},
+		{Name: "SLURM_PROCID", Value: "0"},
+		{Name: "SLURM_LOCALID", Value: "0"},
+		{Name: "SLURM_NODEID", Value: "0"},
 	}
 }
 
@@ -79,7 +104,6 @@ func findSlurmScript(spec *volleyv1.JobSpec, base string) string {
 			if !filepath.IsAbs(file) {
 				file = filepath.Join(base, file)
 			}
-			const maxScriptBytes = 256 << 10
 			if text := string(readPrefix(file, maxScriptBytes)); slurm.directive.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
 				return text
 			}

@@ -54,7 +54,6 @@ func withSlurmVariables(spec *volleyv1.JobSpec, node string) []*volleyv1.EnvVar 
 	set(cmp.Or(spec.GetQueue(), builtin.Queue), "SLURM_JOB_PARTITION")
 	set(sharding.EscapeTemplate(node), "SLURMD_NODENAME", "SLURM_JOB_NODELIST", "SLURM_NODELIST")
 	set("1", "SLURM_JOB_NUM_NODES", "SLURM_NNODES")
-	set("0", "SLURM_PROCID", "SLURM_LOCALID", "SLURM_NODEID")
 	// Open MPI would see these variables and look for srun.
 	set("^slurm", "OMPI_MCA_plm", "OMPI_MCA_ras", "PRTE_MCA_plm", "PRTE_MCA_ras")
 	return env
