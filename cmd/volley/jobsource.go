@@ -208,7 +208,7 @@ func fitJobToCluster(ctx context.Context, stderr io.Writer, s *session, l *jobfi
 	}
 	if data := l.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsWrittenValues() {
 		data.WrittenNumbers = false
-		fmt.Fprintln(stderr, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0")
+		fmt.Fprintln(stderr, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0; after it, --fresh runs them again")
 	}
 	if l.Data == nil || info.GetKnowsRecords() {
 		return nil
