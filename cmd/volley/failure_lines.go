@@ -31,7 +31,7 @@ type lastLineReader struct {
 // readLastLines ignores errors: the summary counts tasks whose output was not read by their reason alone.
 func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures []*volleyv1.FailureGroup) progress.LastLines {
 	r := &lastLineReader{s: s, job: job}
-	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool { return !r.mayHaveOutput(g.ExitCode, g.GetStatusReason()) })
+	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool { return !r.needsOutput(g.ExitCode, g.GetReason(), g.GetStatusReason()) })
 	if len(failures) == 0 || job.GetHidden() {
 		return r.lines
 	}
@@ -49,9 +49,10 @@ func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures 
 	return r.lines
 }
 
-// mayHaveOutput reports whether a process has run, and may have said why it failed.
-func (r *lastLineReader) mayHaveOutput(exit *int32, statusReason string) bool {
-	return exit != nil && !progress.IsSecondaryFailure(r.job, statusReason)
+// needsOutput reports whether a process has run, and only its output can tell why it failed.
+func (r *lastLineReader) needsOutput(exit *int32, reason, statusReason string) bool {
+	_, namesError := progress.FirstRecordError(reason)
+	return exit != nil && !namesError && !progress.IsSecondaryFailure(r.job, statusReason)
 }
 
 func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
@@ -60,7 +61,7 @@ func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
 	}
 	last := c.GetAttempts()[len(c.GetAttempts())-1]
 	// The two differ for a task that was cancelled while it waited for a retry.
-	return last.GetStatusReason() == c.GetStatusReason() && r.mayHaveOutput(last.ExitCode, last.GetStatusReason())
+	return last.GetStatusReason() == c.GetStatusReason() && r.needsOutput(last.ExitCode, last.GetReason(), last.GetStatusReason())
 }
 
 func (r *lastLineReader) firstFailedTasks(ctx context.Context) (tasks []*volleyv1.Child) {

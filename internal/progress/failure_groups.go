@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -33,8 +35,10 @@ type lineKey struct{ kind, fixed string }
 
 // lineGroup is one row of the table of failures.
 type lineGroup struct {
-	// failures has the count, the first task as its example, and how they failed.
+	// failures has the count, the first task as its example, and its reasons.
 	failures *volleyv1.FailureGroup
+	// kind says how they failed.
+	kind string
 	// parts are the pieces of the line, fixed and varying ones in turn.
 	parts []string
 	// unread is set for tasks whose output was not read, beside some of their kind whose output was.
@@ -44,26 +48,29 @@ type lineGroup struct {
 // Add counts a failed task that has an attempt. line is its LastLine.
 func (l *LastLines) Add(task *volleyv1.Child, line string) {
 	last := task.GetAttempts()[len(task.GetAttempts())-1]
-	kind := FailureText(last.ExitCode, last.GetReason(), last.GetStatusReason())
+	g := &volleyv1.FailureGroup{Count: 1, StatusReason: last.GetStatusReason(), Reason: last.GetReason(), ExitCode: last.ExitCode, Examples: []uint64{task.GetIndex()}}
+	l.addGroup(g, FailureKind(g), line)
+}
+
+func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
 	parts, fixed := splitVarying(render.Clean(line))
 	key := lineKey{kind, fixed}
 	if l.byKey == nil {
 		l.byKey, l.added = map[lineKey]*lineGroup{}, map[string]uint64{}
 	}
+	l.added[kind] += tasks.GetCount()
 	g := l.byKey[key]
 	if g == nil {
-		g = &lineGroup{parts: parts, failures: &volleyv1.FailureGroup{
-			StatusReason: last.GetStatusReason(), Reason: last.GetReason(), ExitCode: last.ExitCode, Examples: []uint64{task.GetIndex()},
-		}}
+		g = &lineGroup{kind: kind, parts: parts, failures: proto.CloneOf(tasks)}
 		l.byKey[key], l.groups = g, append(l.groups, g)
+		return
 	}
 	for i, part := range parts {
 		if g.parts[i] != part {
 			g.parts[i] = varies
 		}
 	}
-	g.failures.Count++
-	l.added[kind]++
+	g.failures.Count += tasks.GetCount()
 }
 
 // Has reports whether a task was added that failed like those of g.
@@ -84,25 +91,36 @@ func splitVarying(line string) (parts []string, key string) {
 	return append(parts, line[at:]), fixed.String() + line[at:]
 }
 
-// split divides groups, of which no two have the same FailureKind, by the lines of their tasks.
+// split divides groups, of which no two have the same FailureKind, by the lines of their tasks. Shards of a
+// map, whose reasons name their records, are merged by the error of the first.
 func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
 	byKind := map[string][]*lineGroup{}
 	for _, g := range l.groups {
-		kind := FailureKind(g.failures)
-		byKind[kind] = append(byKind[kind], g)
+		byKind[g.kind] = append(byKind[g.kind], g)
 	}
+	var shards LastLines
 	for _, g := range groups {
+		if line, ok := FirstRecordError(g.GetReason()); ok {
+			shards.addGroup(g, "records failed", line)
+			continue
+		}
 		kind := FailureKind(g)
 		read := byKind[kind]
 		if !slices.ContainsFunc(read, func(g *lineGroup) bool { return g.line() != "" }) {
-			rows = append(rows, &lineGroup{failures: g})
+			rows = append(rows, &lineGroup{failures: g, kind: kind})
 			continue
 		}
 		rows = append(rows, read...)
 		if added := l.added[kind]; added < g.GetCount() {
-			rest := &volleyv1.FailureGroup{Count: g.GetCount() - added, StatusReason: g.GetStatusReason(), Reason: g.GetReason(), ExitCode: g.ExitCode}
-			rows = append(rows, &lineGroup{failures: rest, unread: true})
+			rest := &volleyv1.FailureGroup{Count: g.GetCount() - added, StatusReason: g.GetStatusReason()}
+			rows = append(rows, &lineGroup{failures: rest, kind: kind, unread: true})
 		}
+	}
+	for _, g := range shards.groups {
+		if g.failures.GetCount() == 1 { // then there is room to name its records
+			g = &lineGroup{failures: g.failures, kind: FailureKind(g.failures)}
+		}
+		rows = append(rows, g)
 	}
 	return rows
 }
@@ -128,12 +146,11 @@ func (g *lineGroup) line() string {
 // reasonLines returns the cell of the group in the table of failures, line by line.
 func (g *lineGroup) reasonLines() []string {
 	// Wrap rather than truncate: a reason ends with the remedy.
-	kind := FailureKind(g.failures)
-	lines := wrapReason(kind)
+	lines := wrapReason(g.kind)
 	switch line := g.line(); {
 	case g.unread:
 		lines[len(lines)-1] += " (output not read)"
-	case !strings.Contains(kind, line):
+	case !strings.Contains(g.kind, line):
 		lines[len(lines)-1] += ": " + line
 	}
 	return lines

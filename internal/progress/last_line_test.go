@@ -100,6 +100,30 @@ FAILED  REASON                                                         EXAMPLE
 	}
 }
 
+func TestShardsAreGroupedByTheErrorOfTheirRecords(t *testing.T) {
+	t.Parallel()
+	r := Report{Job: &volleyv1.Job{Id: "7", Array: true}}
+	for i, reason := range []string{
+		"1 of 5 records failed: d.csv:3 (no such city)",
+		"1 of 5 records failed: cat (1).jpg (exit code 1: bad shape (3, 4), want 2)",
+		"4 of 5 records failed: dog.png (exit code 1: bad shape (3, 9), want 2), e.png (exit code 2) and 2 more",
+	} {
+		r.Failures = append(r.Failures, &volleyv1.FailureGroup{Count: 1, Reason: reason, StatusReason: why.Exited, ExitCode: new(int32(0)), Examples: []uint64{uint64(i)}})
+	}
+	var b strings.Builder
+	if err := Failures(&b, r); err != nil {
+		t.Fatal(err)
+	}
+	want := `
+FAILED  REASON                                                 EXAMPLE
+     2  records failed: exit code 1: bad shape (3, *), want 2  volley logs 7:1
+     1  1 of 5 records failed: d.csv:3 (no such city)          volley logs 7:0
+`
+	if diff := cmp.Diff(want, b.String()); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func BenchmarkLastLine(b *testing.B) {
 	for name, line := range map[string]string{
 		"traceback": traceback + "ValueError: bad value 3\n",
