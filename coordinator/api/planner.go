@@ -76,6 +76,7 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 	}
 	if dataOf(p.spec) == nil {
 		err := pl.planPoints(ctx, out, now, jobs)
+		noteOlderChanges(out.response, now, jobs)
 		noteChangedResources(out.response, p.spec, jobs[0])
 		return out, err
 	}
@@ -565,6 +566,14 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		out = append(out, "multiNode changed "+since)
 	}
 	return out
+}
+
+// noteOlderChanges says why points have changed if the newest job, which did not run them, is the same work.
+func noteOlderChanges(p *volleyv1.PlanJobResponse, now *comparison, jobs []*earlierJob) {
+	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return !j.verdict.Same })
+	if p.GetChanged() > 0 && len(p.GetReasons()) == 0 && i >= 0 {
+		p.Reasons = differences(now.spec, jobs[i], now.byRecord)
+	}
 }
 
 // noteChangedResources adds a reason to a plan that reuses results although the job asks for other

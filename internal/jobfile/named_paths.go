@@ -33,8 +33,10 @@ type pathNamer struct {
 	*projectDir
 	spec  *volleyv1.JobSpec
 	paths map[string]*namedPath // by absolute path
-	// fileNames are the last elements of all that may be a path, whether or not tasks use it in place.
+	// fileNames has the last elements of the inputs' paths, and whether any text has them.
 	fileNames map[string]bool
+	// settingsBytes is the size of the configurations that were read.
+	settingsBytes int64
 }
 
 const (
@@ -42,6 +44,8 @@ const (
 	// task has its own paths. Beyond either, placeholders are wildcards and every match counts for all tasks.
 	maxNamingTasks  = 100_000
 	maxPathsOfTasks = 2000
+	// maxSettingsBytes bounds the configurations that are read, the smallest first. More are data.
+	maxSettingsBytes = 2 << 20
 )
 
 // jobText is a word or script of a job, with placeholders.
@@ -78,6 +82,7 @@ func textsOf(spec *volleyv1.JobSpec) (texts []jobText) {
 func (pn *pathNamer) addJobTexts(size uint64) {
 	var varying []jobText
 	for _, t := range textsOf(pn.spec) {
+		pn.noteFileNames(t.text)
 		text, err := sharding.Expand(t.text, func(string) (string, bool) { return "", false })
 		if err == nil {
 			pn.addText(t, text, nil)
@@ -200,7 +205,10 @@ func (pn *pathNamer) addText(t jobText, text string, task *uint64) {
 // addFileTexts adds the paths that a program or a configuration names. Of a program only absolute paths
 // count: package project follows the others.
 func (pn *pathNamer) addFileTexts(abs string, size int64) {
-	isSettings := project.IsSettings(abs, size)
+	isSettings := project.IsSettings(abs, size) && pn.settingsBytes < maxSettingsBytes
+	if isSettings {
+		pn.settingsBytes += size
+	}
 	if !isSettings && !project.IsProgram(abs, size) {
 		return
 	}
@@ -209,8 +217,10 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		return // reported when it is hashed
 	}
 	why := "named in " + pn.nameOf(abs)
-	for line := range strings.Lines(string(src)) {
-		if !isSettings && !strings.ContainsAny(line, `/"'>`) {
+	text := string(src)
+	pn.noteFileNames(text)
+	for line := range strings.Lines(text) {
+		if (!isSettings || !pn.inPlace) && !mayHaveAbsolutePath(line) {
 			continue
 		}
 		for _, name := range project.NamesIn(line, "") {
@@ -219,17 +229,32 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	}
 }
 
+// noteFileNames notes which inputs a text calls by their names.
+func (pn *pathNamer) noteFileNames(text string) {
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/"'=,:;()[]<>`, r) }) {
+		if _, isInput := pn.fileNames[word]; isInput {
+			pn.fileNames[word] = true
+		}
+	}
+}
+
+// mayHaveAbsolutePath is a quick test, since splitting all lines of a large project would take seconds.
+func mayHaveAbsolutePath(line string) bool {
+	for i := range len(line) - 1 {
+		if line[i] == '/' && line[i+1] > ' ' && (i == 0 || strings.IndexByte(" \t\"'=,:[(<>~\\", line[i-1]) >= 0) {
+			return true
+		}
+	}
+	return strings.Contains(line, "$") && strings.Contains(line, "/")
+}
+
 // unknownPart matches what is filled in later: variables, placeholders and the verbs of printf.
 var unknownPart = lazyregexp.New(`\$?\{[^{}/]*\}|\$\w+|%[-0-9.]*[a-z]`)
 
 // addName adds a name if tasks may find it in place. mayBeRelative says that it may be a path below the workdir.
 func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, task *uint64) {
 	text := name.Text
-	if !mayBePath(text) || strings.HasPrefix(text, "//") && !strings.HasPrefix(text, "///") { // the rest of a URL
-		return
-	}
-	pn.fileNames[filepath.Base(text)] = true
-	if name.Suffix {
+	if name.Suffix || !mayBePath(text) || strings.HasPrefix(text, "//") && !strings.HasPrefix(text, "///") { // the rest of a URL
 		return
 	}
 	text = pn.expandVariables(text)

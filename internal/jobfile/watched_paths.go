@@ -53,11 +53,14 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 			w.tables = append(w.tables, w.absolutePath(table.text))
 		}
 	}
-	w.addJobTexts(size)
 	items := programs.inputs.items
-	for _, abs := range slices.Sorted(maps.Keys(items)) {
-		if it := items[abs]; !it.input.GetDirectory() && !it.input.GetArchive() {
-			w.addFileTexts(abs, it.size)
+	for abs := range items {
+		w.fileNames[filepath.Base(abs)] = false
+	}
+	w.addJobTexts(size)
+	for _, it := range slices.SortedFunc(maps.Values(items), func(a, b *inputItem) int { return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.abs, b.abs)) }) {
+		if !it.input.GetDirectory() && !it.input.GetArchive() {
+			w.addFileTexts(it.abs, it.size)
 		}
 	}
 	for _, abs := range slices.Sorted(maps.Keys(w.paths)) { // configurations elsewhere
@@ -138,12 +141,11 @@ func (w *pathWatcher) isShared(path string, info fs.FileInfo) bool {
 // watchNamed records a path that is no input.
 func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPath) {
 	name := w.nameOf(abs)
-	if !utf8.ValidString(name) || provenance.Ignores(w.out.Ignore, name) || w.programs.inputs.inWatchedDirectory(abs) ||
-		!named.pinned && (environment.Containing("/", abs) != "" || w.programs.inputs.inExternal(abs)) {
+	matches := project.GlobAll(abs)
+	if len(matches) == 0 && !named.expected || !utf8.ValidString(name) || provenance.Ignores(w.out.Ignore, name) {
 		return
 	}
-	matches := project.GlobAll(abs)
-	if len(matches) == 0 && !named.expected {
+	if inputs := w.programs.inputs; !named.pinned && (inputs.inWatchedDirectory(abs) || inputs.inExternal(abs) || environment.Containing("/", abs) != "") {
 		return
 	}
 	var top fs.FileInfo
