@@ -13,9 +13,13 @@ import (
 )
 
 const (
-	// maxFailedRead is how many failed tasks, the first ones, are grouped by their output.
-	maxFailedRead = 5000
-	// maxKindsSampled is for how many kinds of failures that only later tasks have an example is read.
+	// Failed tasks are read in the order of their indexes, readBatch at a time, until one of these is reached:
+	// a number of tasks, bytes of their output, or different lines.
+	maxFailedRead  = 100_000
+	maxFailedBytes = 64 << 20
+	maxLineGroups  = 1000
+	readBatch      = 1000
+	// maxKindsSampled is for how many kinds of failures the examples are read even beyond that.
 	maxKindsSampled = 10
 	// failedReadTimeout keeps slow nodes from holding up a summary.
 	failedReadTimeout = 10 * time.Second
@@ -26,27 +30,66 @@ type lastLineReader struct {
 	s     *session
 	job   *volleyv1.Job
 	lines progress.LastLines
+	// bytesRead counts the output that lines was made from.
+	bytesRead int
 }
 
 // readLastLines ignores errors: the summary counts tasks whose output was not read by their reason alone.
 func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures []*volleyv1.FailureGroup) progress.LastLines {
 	r := &lastLineReader{s: s, job: job}
-	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool { return !r.needsOutput(g.ExitCode, g.GetReason(), g.GetStatusReason()) })
+	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool {
+		return !r.needsOutput(g.ExitCode, g.GetReason(), g.GetStatusReason())
+	})
 	if len(failures) == 0 || job.GetHidden() {
 		return r.lines
 	}
 	ctx, cancel := context.WithTimeout(ctx, failedReadTimeout)
 	defer cancel()
-	r.read(ctx, r.firstFailedTasks(ctx))
+	next := r.readFirst(ctx)
 	for _, g := range failures[:min(len(failures), maxKindsSampled)] {
-		if r.lines.Has(g) || len(g.GetExamples()) == 0 {
-			continue
-		}
-		if d, err := s.Describe(ctx, false, client.ChildRef(job, g.GetExamples()[0]).String()); err == nil && len(d) == 1 && r.isWorthReading(d[0].GetChild()) {
-			r.read(ctx, []*volleyv1.Child{d[0].GetChild()})
-		}
+		r.readExamples(ctx, g, next)
 	}
 	return r.lines
+}
+
+// readFirst reads the first failed tasks, and returns the index after the last.
+func (r *lastLineReader) readFirst(ctx context.Context) (next uint64) {
+	var batch []*volleyv1.Child
+	req := &volleyv1.ListChildrenRequest{JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}}
+	for c, err := range firstN(r.s.Children(ctx, req), maxFailedRead, nil) {
+		if err != nil || r.bytesRead >= maxFailedBytes || r.lines.Len() >= maxLineGroups {
+			break
+		}
+		next = c.GetIndex() + 1
+		if r.isWorthReading(c) {
+			batch = append(batch, c)
+		}
+		if len(batch) == readBatch {
+			r.read(ctx, batch)
+			batch = batch[:0]
+		}
+	}
+	r.read(ctx, batch)
+	return next
+}
+
+// readExamples reads those examples of a group whose index is at least first.
+func (r *lastLineReader) readExamples(ctx context.Context, g *volleyv1.FailureGroup, first uint64) {
+	var ids []string
+	for _, index := range g.GetExamples() {
+		if index >= first {
+			ids = append(ids, client.ChildRef(r.job, index).String())
+		}
+	}
+	if len(ids) == 0 {
+		return
+	}
+	details, _ := r.s.Describe(ctx, false, ids...) // see readLastLines
+	for _, d := range details {
+		if r.isWorthReading(d.GetChild()) {
+			r.read(ctx, []*volleyv1.Child{d.GetChild()}) // one by one: many others may lie between them
+		}
+	}
 }
 
 // needsOutput reports whether a process has run, and only its output can tell why it failed.
@@ -64,17 +107,6 @@ func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
 	return last.GetStatusReason() == c.GetStatusReason() && r.needsOutput(last.ExitCode, last.GetReason(), last.GetStatusReason())
 }
 
-func (r *lastLineReader) firstFailedTasks(ctx context.Context) (tasks []*volleyv1.Child) {
-	req := &volleyv1.ListChildrenRequest{JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}}
-	for c, err := range firstN(r.s.Children(ctx, req), maxFailedRead, nil) {
-		if err == nil && r.isWorthReading(c) {
-			c.Output, c.Params = "", "" // they may be large
-			tasks = append(tasks, c)
-		}
-	}
-	return tasks
-}
-
 // read adds tasks, which are sorted by index, to r.lines.
 func (r *lastLineReader) read(ctx context.Context, tasks []*volleyv1.Child) {
 	switch {
@@ -89,8 +121,10 @@ func (r *lastLineReader) read(ctx context.Context, tasks []*volleyv1.Child) {
 // outputTails has the end of each stream of one task.
 type outputTails map[volleyv1.LogStream][]byte
 
-func (t outputTails) lastLine() string {
-	return progress.LastLine(t[volleyv1.LogStream_LOG_STREAM_STDOUT], t[volleyv1.LogStream_LOG_STREAM_STDERR])
+func (r *lastLineReader) add(task *volleyv1.Child, tails outputTails) {
+	stdout, stderr := tails[volleyv1.LogStream_LOG_STREAM_STDOUT], tails[volleyv1.LogStream_LOG_STREAM_STDERR]
+	r.bytesRead += len(stdout) + len(stderr)
+	r.lines.Add(task, progress.LastLine(stdout, stderr))
 }
 
 // readFiles is read for a directory without a worker.
@@ -106,7 +140,7 @@ func (r *lastLineReader) readFiles(ctx context.Context, tasks []*volleyv1.Child)
 				tails[m.GetStream()] = append(tails[m.GetStream()], m.GetData()...)
 			}
 		}
-		r.lines.Add(c, tails.lastLine())
+		r.add(c, tails)
 	}
 }
 
@@ -120,7 +154,7 @@ func (r *lastLineReader) readStream(ctx context.Context, tasks []*volleyv1.Child
 	finishBefore := func(index uint64) {
 		for ; len(tasks) > 0 && tasks[0].GetIndex() < index; tasks = tasks[1:] {
 			if !unreadable {
-				r.lines.Add(tasks[0], tails.lastLine())
+				r.add(tasks[0], tails)
 			}
 			clear(tails)
 			unreadable = false

@@ -73,8 +73,8 @@ func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
 	g.failures.Count += tasks.GetCount()
 }
 
-// Has reports whether a task was added that failed like those of g.
-func (l *LastLines) Has(g *volleyv1.FailureGroup) bool { return l.added[FailureKind(g)] > 0 }
+// Len is the number of groups.
+func (l *LastLines) Len() int { return len(l.groups) }
 
 // splitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
 func splitVarying(line string) (parts []string, key string) {
