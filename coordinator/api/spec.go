@@ -119,7 +119,7 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 	if err := checkJobEnv(spec, "", spec.GetEnv()); err != nil {
 		return err
 	}
-	for _, dir := range []struct{ field, value string }{{"workdir", spec.GetWorkdir()}, {"submit_dir", spec.GetSubmitDir()}} {
+	for _, dir := range []struct{ field, value string }{{"workdir", spec.GetWorkdir()}, {"submit_dir", spec.GetSubmitDir()}, {"layout.start_dir", spec.GetLayout().GetStartDir()}} {
 		if dir.value != "" && !path.IsAbs(dir.value) || strings.Contains(dir.value, "\x00") {
 			return invalid("%s %q must be an absolute path", dir.field, clip(dir.value))
 		}
@@ -267,12 +267,19 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 
 func checkInputs(spec *volleyv1.JobSpec) error {
 	seen := map[string]bool{}
+	start, layout := sharding.StartSubdir(spec), spec.GetLayout()
+	for _, dir := range append([]string{layout.GetUvProject()}, layout.GetEditableDirs()...) {
+		if escapesRoot(path.Join(start, "x"), dir) {
+			return invalid("layout: %q must be relative and must not lead out of the job's directory", clip(dir))
+		}
+	}
 	for n, in := range spec.GetInputs() {
 		p := in.GetPath()
+		at := path.Join(start, p) // from the top of a task's directory
 		switch {
-		case p == "" || path.IsAbs(p) || path.Clean(p) != p || p == "." || p == ".." || strings.HasPrefix(p, "../") || strings.Contains(p, "\x00"):
+		case p == "" || path.IsAbs(p) || path.Clean(p) != p || p == "." || at == "." || at == ".." || strings.HasPrefix(at, "../") || strings.Contains(p, "\x00"):
 			return invalid("inputs[%d]: path %q must be relative and must not lead out of the job's directory", n, clip(p))
-		case seen[p]:
+		case seen[at]:
 			return invalid("inputs[%d]: path %q is there twice", n, clip(p))
 		case len(in.GetDigest()) != sha256.Size:
 			return invalid("inputs[%d] %s: the digest has %d bytes, a SHA-256 has %d", n, clip(p), len(in.GetDigest()), sha256.Size)
@@ -282,12 +289,12 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 			return invalid("inputs[%d] %s: mode %#o has more than permission bits", n, clip(p), in.GetMode())
 		case in.GetExternal() != "" && !path.IsAbs(in.GetExternal()) || strings.Contains(in.GetExternal(), "\x00"):
 			return invalid("inputs[%d] %s: external %q must be an absolute path", n, clip(p), clip(in.GetExternal()))
-		case in.GetLink() != "" && escapesRoot(p, in.GetLink()):
+		case in.GetLink() != "" && escapesRoot(at, in.GetLink()):
 			return invalid("inputs[%d] %s: the link to %q must be relative and must not lead out of the job's directory", n, clip(p), clip(in.GetLink()))
 		case moreThanOne(in.GetExternal() != "" || in.GetDirectory(), in.GetLink() != "", in.GetArchive()):
 			return invalid("inputs[%d] %s: set only one of link, archive, and external or directory", n, clip(p))
 		}
-		seen[p] = true
+		seen[at] = true
 	}
 	return nil
 }

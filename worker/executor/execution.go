@@ -4,7 +4,6 @@ package executor
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/volley-batch/volley/sharding"
@@ -12,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 // execution is one run of a process: for a whole task, or for a part of its records.
@@ -21,7 +21,8 @@ type execution struct {
 	records       sharding.Run   // of a map: the first, and how many
 	runs          []sharding.Run // the records of a map
 	parameters    sharding.Point
-	dir           string
+	dir           string           // where the process starts
+	attemptDir    string           // with ownDir: dir, or the one above it that has the whole project
 	ownDir        bool             // dir was created for this task
 	recordsPath   string           // file with its records; empty: none
 	stragglers    bool             // processes that can use dir may have outlived the first
@@ -60,7 +61,7 @@ func (c *execution) sharedScript() string {
 // removeShellFile must be called before checking which files the task has left.
 func (c *execution) removeShellFile() {
 	if c.hasShellFile {
-		_ = os.Remove(c.sharedScript()) // the task may have removed it
+		_ = taskfile.Remove(c.sharedScript()) // the task may have removed it
 		c.hasShellFile = false
 	}
 }
@@ -76,6 +77,6 @@ func (c *execution) hostsPath() string {
 // removeHostsFile must be called before checking which files a rank has left.
 func (c *execution) removeHostsFile() {
 	if c.task.MultiNode != nil && c.dir != "" {
-		_ = os.Remove(c.hostsPath()) // the rank may have removed it
+		_ = taskfile.Remove(c.hostsPath()) // the rank may have removed it
 	}
 }

@@ -334,7 +334,7 @@ func (m *mapTask) beginRows(c *execution, seq uint64) {
 		_ = os.Remove(p.Path) // an earlier process of the task may have left it
 		m.sharedRows = filepath.Join(c.dir, records.FileName)
 		m.sharedBefore = records.StampOf(m.sharedRows)
-	} else if m.slot.prep.project.Has(records.FileName) {
+	} else if m.slot.prep.hasInput(records.FileName) {
 		p.Before = records.StampOf(p.Path)
 	}
 	m.collector = records.NewCollector(m.tracker, p, m.source())

@@ -25,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/uvproject"
 )
 
 // Placeholders that templates have in addition to parameters.
@@ -55,6 +56,11 @@ func BaseEnv() []string {
 
 // Prepared is what the tasks of a job share, computed once. It is immutable, except for its atomic fields.
 type Prepared struct {
+	// startSubdir is where tasks start in their own directory; empty: at its top. The paths of inputs,
+	// checkpointDir and project are relative to that top.
+	startSubdir string
+	uv          *uvproject.Copies // nil: tasks share no environment of uv
+
 	err       error // every task fails with it
 	retryable bool  // preparing again may succeed
 
@@ -396,6 +402,14 @@ func (p *Prepared) scripts() (list []*volleyv1.Input) {
 		list = append(list, g.scripts()...)
 	}
 	return list
+}
+
+// hasInput reports whether the project has something of that name where tasks start.
+func (p *Prepared) hasInput(name string) bool {
+	if p.startSubdir != "" {
+		name = p.startSubdir + "/" + name
+	}
+	return p.project.Has(name)
 }
 
 // stagedFiles returns everything that the job holds in the store of inputs.

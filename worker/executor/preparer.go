@@ -21,6 +21,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/rsh"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -32,6 +34,7 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/uvproject"
 )
 
 const (
@@ -145,7 +148,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 
 // prepareInputs fetches the input files of j and builds its project from them.
 func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) error {
-	prep.inputs = j.Spec.GetInputs()
+	prep.inputs = withRealNames(j.Spec.GetInputs())
 	watched := prep.inputs
 	if j.Spec.GetSubmitDir() != "/" {
 		// Tasks open these by their absolute path, or do without them on a node that lacks them.
@@ -160,6 +163,9 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			prep.external = append(prep.external, path)
 		}
 	}
+	if prep.startSubdir = sharding.StartSubdir(j.Spec); prep.startSubdir != "" {
+		prep.inputs = inputsBelow(prep.startSubdir, prep.inputs)
+	}
 	files, err := p.fetchInputs(ctx, prep.inputs, j)
 	if err != nil {
 		return err
@@ -167,17 +173,47 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 	without := ""
 	if c := j.Spec.GetCheckpoint(); c != nil {
 		// That directory is filled from the task's last checkpoint, not with files from a run by hand.
-		without = filepath.Clean(cmp.Or(c.GetDir(), saver.DefaultDir))
+		without = filepath.Join(prep.startSubdir, cmp.Or(c.GetDir(), saver.DefaultDir))
 	}
 	prep.files, prep.checkpointDir = files, without
 	if prep.project, err = p.projects.projectOf(j.Spec, prep.inputs, files, without); err != nil {
 		return errors.Join(err, p.stage.Release(prep.inputs))
+	}
+	if dir := j.Spec.GetLayout().GetUvProject(); dir != "" && j.Spec.GetWorkdir() == "" {
+		if prep.uv, err = uvproject.New(p.cfg.path(workDir), j.ID, prep.inputs, files, filepath.Join(prep.startSubdir, dir)); err != nil {
+			return errors.Join(err, p.stage.Release(prep.inputs))
+		}
 	}
 	if checker := inputcheck.New(ctx, watched, j.Spec); checker != nil {
 		prep.inputCheck = checker
 		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
 	}
 	return nil
+}
+
+// withRealNames returns the inputs with the names that they have on a disk.
+func withRealNames(inputs []*volleyv1.Input) []*volleyv1.Input {
+	if !slices.ContainsFunc(inputs, (*volleyv1.Input).GetEscaped) {
+		return inputs
+	}
+	out := make([]*volleyv1.Input, len(inputs))
+	for i, in := range inputs {
+		out[i] = proto.CloneOf(in)
+		sharding.UnescapeNames(out[i])
+	}
+	return out
+}
+
+// inputsBelow returns inputs whose paths are relative to startSubdir with paths from the top of a task's
+// directory, and startSubdir itself, which may have none of them.
+func inputsBelow(startSubdir string, inputs []*volleyv1.Input) []*volleyv1.Input {
+	out := []*volleyv1.Input{{Path: startSubdir, Directory: true}}
+	for _, in := range inputs {
+		in = proto.CloneOf(in)
+		in.Path = filepath.Join(startSubdir, in.GetPath())
+		out = append(out, in)
+	}
+	return out
 }
 
 // fetchInputs puts the inputs into the store and returns their paths. The caller releases them, unless
@@ -220,6 +256,10 @@ func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, pr
 		return fmt.Errorf("run: %w", err)
 	}
 	if file := prep.script.File(); file != nil && spec.GetWorkdir() == "" { // for a shared directory see scriptPath
+		if prep.startSubdir != "" {
+			file = proto.CloneOf(file)
+			file.Path = filepath.Join(prep.startSubdir, file.GetPath())
+		}
 		prep.project, err = stage.NewProject(append(slices.Clip(prep.inputs), file), append(slices.Clip(prep.files), prep.script.Path()), prep.checkpointDir)
 	}
 	return err

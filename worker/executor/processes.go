@@ -13,6 +13,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -37,7 +38,9 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/taskfile"
 	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/uvproject"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -157,14 +160,16 @@ func Open(cfg Config) (p *Processes, err error) {
 		p.sockets, err = tasksocket.OpenDir(p.cfg.SocketDir, p.cfg.path(socketsDir))
 	}
 	if err == nil {
+		var running []string
 		for _, x := range p.adopted {
 			p.sockets.Reserve(x.socket)
+			running = append(running, strconv.FormatUint(x.Job, 10))
 		}
-		err = workdir.RemoveSpares(p.work)
+		err = errors.Join(workdir.RemoveSpares(p.work), uvproject.RemoveLeftovers(p.work, running))
 	}
 	if err == nil && p.identity.crashed {
 		workdir.StripAbandoned(p.work, func(dir string) bool {
-			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return x.dir == dir })
+			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return taskfile.AttemptDir(p.work, x.dir) == dir })
 		})
 	}
 	if err == nil {
@@ -279,6 +284,11 @@ func (p *Processes) Close() error {
 	p.images.store.Close()
 	if err := p.fetched.Close(p.Supervisor != nil && p.Supervisor.IsDetached()); err != nil {
 		p.log.Warn("cannot remove fetched objects", "error", err)
+	}
+	if p.Supervisor == nil || !p.Supervisor.IsDetached() {
+		if err := uvproject.RemoveLeftovers(p.work, nil); err != nil {
+			p.log.Warn("cannot remove the environments of uv", "error", err)
+		}
 	}
 	_ = p.proxy.Close() // only listeners that no task needs any more
 	// Every task has been waited for. Only processes that tasks were allowed to leave behind still run.
@@ -449,8 +459,7 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 	p.wg.Go(func() {
 		for j, prep := range jobs {
 			if prep != nil && prep.err == nil {
-				inputs := slices.Concat(j.Spec.GetInputs(), prep.scripts(), prep.dataBlobs)
-				if err := errors.Join(p.stage.Release(inputs), prep.removeObjects()); err != nil {
+				if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll()); err != nil {
 					p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 				}
 			}
@@ -746,7 +755,7 @@ func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
 // reported. next is the adopted task after x; nil: none.
 func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	if x.ownDir {
-		defer stage.StripAbandoned(x.dir)
+		defer stage.StripAbandoned(taskfile.AttemptDir(p.work, x.dir))
 	}
 	p.adoptRemoteShells(t)
 	p.fused.add(t)

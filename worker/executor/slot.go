@@ -32,7 +32,9 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/taskfile"
 	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/uvproject"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -241,6 +243,11 @@ func (s *Slot) prepareForJob(t *Task) error {
 		return nil
 	}
 	s.closeReader()
+	if s.prep != nil {
+		if err := s.prep.uv.RemoveOfSlot(s.number); err != nil {
+			return err
+		}
+	}
 	s.prep, s.lastWarmEnd = nil, warmEnd{}
 	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
 	s.command.prep = t.Prepared
@@ -344,15 +351,17 @@ func (s *Slot) enterDir(c *execution) error {
 	t := c.task
 	if c.dir = t.Spec.GetWorkdir(); c.dir == "" {
 		var err error
-		if c.dir, err = s.workdir.Make(t.JobID, t.Size, c.index, t.Attempt); err != nil {
+		if c.attemptDir, err = s.workdir.Make(t.JobID, t.Size, c.index, t.Attempt); err != nil {
 			return err
 		}
-		c.ownDir = true
-		if err := s.workdir.PutProject(c.dir, s.prep.project); err != nil {
+		if c.dir, c.ownDir = c.attemptDir, true; s.prep.startSubdir != "" {
+			c.dir += "/" + s.prep.startSubdir
+		}
+		if err := s.workdir.PutProject(c.attemptDir, s.prep.project); err != nil {
 			return err
 		}
 	}
-	if !c.ownDir || s.prep.project.Has(selfreport.FileName) { // left by a manual run, for example
+	if !c.ownDir || s.prep.hasInput(selfreport.FileName) { // left by a manual run, for example
 		c.staleResults = selfreport.StampIn(c.dir)
 	}
 	if c.mapTask != nil {
@@ -362,7 +371,7 @@ func (s *Slot) enterDir(c *execution) error {
 		return nil
 	}
 	name := s.prep.recordsName
-	if s.prep.project.Has(name) { // the project has the whole data set under that name
+	if s.prep.hasInput(name) { // the project has the whole data set under that name
 		name = ".volley-" + name
 	}
 	c.recordsPath = filepath.Join(c.dir, name)
@@ -436,6 +445,9 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err := b.expandCommand(c); err != nil {
 		return err
 	}
+	if err := s.setUvEnv(c); err != nil {
+		return err
+	}
 	if s.saver != nil {
 		b.env.Set(checkpointVariable, s.saver.Dir())
 		if dir := s.saver.RanksDir(); dir != "" {
@@ -485,6 +497,34 @@ func (s *Slot) buildCommand(c *execution) error {
 	if t.MultiNode != nil {
 		// Also the ranks of several nodes of the job, if they share this worker: NCCL goes by the machine.
 		s.spec.Sharing = runner.Sharing{Name: fmt.Sprintf("%d.%d", t.Job, t.Lease), Tasks: t.MultiNode.RanksHere()}
+	}
+	return nil
+}
+
+// setUvEnv makes `uv run` use the environment that the tasks of the job share: see package uvproject.
+func (s *Slot) setUvEnv(c *execution) error {
+	if s.prep.uv == nil {
+		return nil
+	}
+	slot := uvproject.AllSlots
+	if s.p.sandbox != nil && !s.p.sandbox.opts.User.None {
+		slot = s.number
+	}
+	dir, err := s.prep.uv.ProjectDir(slot)
+	if err != nil {
+		return err
+	}
+	env := s.command.env
+	env.Set(uvproject.Variable, dir)
+	var paths []string
+	if own, _ := env.Lookup("PYTHONPATH"); own != "" {
+		paths = append(paths, own)
+	}
+	for _, dir := range c.task.Spec.GetLayout().GetEditableDirs() {
+		paths = append(paths, filepath.Join(c.dir, dir))
+	}
+	if len(paths) > 0 {
+		env.Set("PYTHONPATH", strings.Join(paths, string(filepath.ListSeparator)))
 	}
 	return nil
 }
@@ -721,7 +761,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
 		}
 	}
-	recycled := c.ownDir && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.dir, c.stragglers)
+	recycled := c.ownDir && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.attemptDir, c.stragglers)
 	if recycled {
 		c.ownDir = false // the task left nothing, as most do
 	}
@@ -736,10 +776,10 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	r.setSelfReport(&merged, c.task)
 	s.saveResult(r)
 	if removable = removable && !merged.IsTruncated(); removable {
-		_ = os.Remove(filepath.Join(c.dir, selfreport.FileName))
+		_ = taskfile.Remove(filepath.Join(c.dir, selfreport.FileName))
 	}
 	if c.rowsRecorded && (removable || !c.ownDir || s.leftOnly(c, records.FileName)) {
-		_ = os.Remove(c.resultsPath)
+		_ = taskfile.Remove(c.resultsPath)
 	}
 }
 
@@ -764,8 +804,11 @@ func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
 	if !m.IsEmpty() || c.mapTask != nil && c.mapTask.rows.Rows > 0 {
 		return
 	}
+	if c.dir != c.attemptDir && !s.prep.project.Has(selfreport.FileName) && m.MergeFile(c.attemptDir, selfreport.Stamp{}) {
+		return // its program has moved to the top of the project
+	}
 	var reports []string
-	for path := range s.workdir.FilesInSubfolders(c.dir, s.prep.project) {
+	for path := range s.workdir.FilesInSubfolders(c.attemptDir, s.prep.project) {
 		switch name := filepath.Base(path); {
 		case name == records.FileName && c.mapTask != nil:
 			m.Remark(path + " is not read: write rows to the file $VOLLEY_RESULTS")
@@ -774,7 +817,7 @@ func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
 			reports = append(reports, path)
 		}
 	}
-	m.MergeSubfolderFiles(c.dir, reports, c.task.Spec.GetMetric() != nil)
+	m.MergeSubfolderFiles(c.attemptDir, reports, c.task.Spec.GetMetric() != nil)
 }
 
 // saveResult gives what the task reported about itself to the supervisor, for the next agent.
@@ -793,13 +836,14 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 	if c.rowsRecorded {
 		names[1] = records.FileName
 	}
-	if changes, ok := s.workdir.Changes(c.dir); ok {
+	if changes, ok := s.workdir.Changes(c.attemptDir); ok {
 		return !slices.ContainsFunc(changes, func(path string) bool {
-			return !slices.Contains(names[:], path) && filepath.Join(c.dir, path) != c.recordsPath
+			path = filepath.Join(c.attemptDir, path)
+			return !slices.Contains(names[:], strings.TrimPrefix(path, c.dir+"/")) && path != c.recordsPath
 		})
 	}
 	only, err := holdsOnly(c.dir, names[:], s.prep.inputs)
-	return err == nil && only
+	return err == nil && only && c.dir == c.attemptDir
 }
 
 // leaveDir removes the worker's files from the directory, and the directory itself if the task has left
@@ -808,7 +852,7 @@ func (s *Slot) leaveDir(c *execution) {
 	c.removeShellFile()
 	if c.recordsPath != "" {
 		// The task may have removed it.
-		_ = os.Remove(c.recordsPath)
+		_ = taskfile.Remove(c.recordsPath)
 	}
 	if !c.ownDir {
 		if s.prep != nil && s.prep.script.File() != nil {
@@ -816,7 +860,7 @@ func (s *Slot) leaveDir(c *execution) {
 		}
 		return
 	}
-	if err := s.workdir.Release(c.dir, s.prep.project, c.stragglers); err != nil {
+	if err := s.workdir.Release(c.attemptDir, s.prep.project, c.stragglers); err != nil {
 		s.p.log.Warn("cannot reuse the files of a job; they are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
 	}
 }
@@ -901,7 +945,7 @@ func (s *Slot) newSaver(c *execution) *saver.Saver {
 	}
 	task := saver.Task{
 		ClusterID: s.p.cfg.Agent.ClusterID(), JobID: t.JobID, Index: c.index, Attempt: t.Attempt, Lease: t.Lease, Spec: t.Spec,
-		WorkDir: c.dir, Grace: Grace(t.Spec), KnownCheckpoint: t.KnownCheckpoint,
+		WorkDir: c.attemptDir, StartSubdir: sharding.StartSubdir(t.Spec), Grace: Grace(t.Spec), KnownCheckpoint: t.KnownCheckpoint,
 		Signal:  t.signal,
 		RunHook: func(ctx context.Context, command string) error { return s.runHook(ctx, t, command) },
 	}
@@ -1057,7 +1101,7 @@ func (s *Slot) answerRequeue(c *execution, sv *saver.Saver, r *Result) {
 		// Save before the file is removed, or the next agent would take the exit for a success.
 		s.saveResult(r)
 	}
-	_ = os.Remove(filepath.Join(c.dir, requeueName)) // usually there is none
+	_ = taskfile.Remove(filepath.Join(c.dir, requeueName)) // usually there is none
 }
 
 // awaitLostTask blocks until no process of a lost task runs any more. It returns false if the worker
@@ -1115,7 +1159,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
-	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
 	s.current.hasShellFile = t.Spec.GetRun() != ""
 	if s.sock != nil {
 		s.limitURLs.reopen(t, s.p.asker(t))

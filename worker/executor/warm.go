@@ -160,7 +160,7 @@ func (x *warmTask) run(r *Result) {
 		s.endWarm() // the next process waits until the output can begin
 	}
 	if w := s.warm; w != nil && w.exec.ownDir {
-		if err := s.workdir.AddGuest(&w.guests, w.exec.dir, t.JobID, t.Size, t.Index, t.Attempt); err != nil {
+		if err := s.workdir.AddGuest(&w.guests, w.exec.attemptDir, t.JobID, t.Size, t.Index, t.Attempt); err != nil {
 			s.p.log.Warn("cannot record the working directory of a task", "job", t.JobID, "index", t.Index, "error", err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 const (
@@ -78,7 +79,7 @@ type resultsFile struct {
 // openResults opens a regular file. A pipe or link that a task has put there must not block the worker or make
 // it read another file.
 func openResults(path string) (*resultsFile, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	f, err := taskfile.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if errors.Is(err, syscall.ELOOP) {
 		return nil, errors.New("is a symbolic link")
 	}

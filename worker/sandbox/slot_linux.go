@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/taskfile"
+	"github.com/volley-batch/volley/worker/uvproject"
 )
 
 // Slot is where the tasks of one slot run, one after the other. It belongs to
@@ -228,6 +230,10 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 		return nil, err
 	}
 	if work := t.box.opts.Work; work != "" && dir != work && IsWithin(dir, work) {
+		dir := taskfile.AttemptDir(work, dir)
+		if err := t.chownUvProject(dir, env); err != nil {
+			return nil, err
+		}
 		if saved != "" && IsWithin(saved, dir) {
 			if err := errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id)); err != nil {
 				return nil, err
@@ -241,6 +247,18 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 		return nil, fmt.Errorf("working directory %q lies in %s, of which every task has its own: use another, or a worker with --task-user none", dir, p)
 	}
 	return env, nil
+}
+
+// chownUvProject gives the slot's user the copy of the project in which uv makes the environment, if the task in dir has one.
+func (t *Slot) chownUvProject(dir string, env []string) error {
+	for _, item := range env {
+		if value, ok := strings.CutPrefix(item, uvproject.Variable+"="); ok {
+			if shared := uvproject.CopyOf(t.box.opts.Work, dir, value); shared != "" {
+				return makePrivate(shared, t.id)
+			}
+		}
+	}
+	return nil
 }
 
 // Enter implements runner.Confinement.
@@ -310,7 +328,7 @@ func (t *Slot) EnterImage(attr *syscall.ProcAttr, spec *runner.Spec) (_ runner.S
 func (t *Slot) pathsOf(spec *runner.Spec) taskPaths {
 	paths := taskPaths{Shown: spec.Shown}
 	if spec.Dir != "" && filepath.Clean(spec.Dir) != "/" && !t.box.isVisible(spec.Dir) {
-		paths.Dir = spec.Dir
+		paths.Dir = taskfile.AttemptDir(t.box.opts.Work, spec.Dir)
 	}
 	if t.cred != nil {
 		return paths // its socket is in Options.Visible

@@ -109,7 +109,7 @@ func newSaver(m *Manager, t Task) *Saver {
 		manager:        m,
 		task:           t,
 		log:            m.log.With("job", t.JobID, "index", t.Index),
-		dir:            filepath.Join(t.WorkDir, cmp.Or(spec.GetDir(), DefaultDir)),
+		dir:            filepath.Join(t.WorkDir, t.StartSubdir, cmp.Or(spec.GetDir(), DefaultDir)),
 		every:          cmp.Or(time.Duration(spec.GetEveryMs())*time.Millisecond, DefaultEvery),
 		fence:          t.Lease,
 		startedAt:      time.Now(),
@@ -908,6 +908,9 @@ func (s *Saver) writeRecord(startedAt time.Time) {
 	t := &s.task
 	spec := &volleyv1.JobSpec{Checkpoint: proto.CloneOf(t.Spec.GetCheckpoint()), Metric: t.Spec.GetMetric()}
 	spec.Checkpoint.Sources = nil // only a restore needs them
+	if t.StartSubdir != "" {
+		spec.Checkpoint.Dir = filepath.Join(t.StartSubdir, cmp.Or(spec.Checkpoint.GetDir(), DefaultDir))
+	}
 	rec := unsavedRecord{Cluster: t.ClusterID, JobID: t.JobID, Index: t.Index, Attempt: t.Attempt, Lease: t.Lease}
 	if !startedAt.IsZero() {
 		rec.StartedMs = startedAt.UnixMilli()

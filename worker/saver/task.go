@@ -32,6 +32,8 @@ type Task struct {
 	Spec *volleyv1.JobSpec
 	// WorkDir is the working directory, below Config.WorkRoot.
 	WorkDir string
+	// StartSubdir is where the task starts, relative to WorkDir; empty: there.
+	StartSubdir string
 	// Grace is the time between SIGTERM and SIGKILL.
 	Grace time.Duration
 	// KnownCheckpoint is the newest checkpoint that the coordinator knows of; 0: none.

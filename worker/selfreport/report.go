@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 const (
@@ -112,7 +113,7 @@ func (m *Report) AsLine() []byte {
 // MergeFile merges the results.json in dir, and reports whether all of it was accepted. A file with the
 // stamp before is not the task's, and is ignored.
 func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
-	return m.mergeFile(os.OpenFile, filepath.Join(dir, FileName), FileName, before)
+	return m.mergeFile(taskfile.OpenFile, filepath.Join(dir, FileName), FileName, before)
 }
 
 // MergeSubfolderFiles takes the results.json that a task has written in a folder below dir, if paths, which are

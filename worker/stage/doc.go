@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package stage stores the input files of jobs on a worker, by the digest of their content, and lays them
-// out in the working directories of tasks as they were beside the job file: real files, with their modes,
+// out in the working directories of tasks as they were in the project: real files, with their modes,
 // that a task may change.
 //
 // # Store
