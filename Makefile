@@ -139,7 +139,7 @@ test: ## Run all tests once, those of concurrent code under the race detector
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
-test-processes: test-programs aws-clients ## Run only the tests that start the program
+test-processes: test-programs aws-clients uv ## Run only the tests that start the program
 	@$(call go-test,$(PROCESS_TESTS),,CGO_ENABLED=0)
 
 .PHONY: test-concurrent
@@ -193,6 +193,10 @@ install-python = cmp -s $(2) $(1)/installed || { python3 -m venv --clear $(1) &&
 .PHONY: aws-clients
 aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt) || echo 'the tests of the AWS CLI and boto3 are left out'
+
+.PHONY: uv
+uv: ## Install uv for the tests, into .bin
+	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt) || echo 'the test of uv is left out'
 
 .PHONY: aws-pipelines
 aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint

@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -262,7 +263,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 
 func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
 	if !s.FilesStored {
-		if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
+		if err := c.upload(ctx, s.Spec, s.Files); err != nil {
 			return nil, err
 		}
 	}
@@ -275,9 +276,9 @@ func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.S
 }
 
 // upload stores the inputs that the coordinator lacks.
-func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []string) error {
+func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []string) error {
 	var uploads []upload
-	for i, in := range inputs {
+	for i, in := range spec.GetInputs() {
 		if in.External != "" || in.Link != "" || in.Directory {
 			continue
 		}
@@ -289,7 +290,7 @@ func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []s
 		}
 		uploads = append(uploads, upload{in.Digest, func() error {
 			if in.Archive {
-				return c.putArchive(ctx, files[i], in)
+				return c.putArchive(ctx, files[i], spec.GetLayout().GetStartDir(), in)
 			}
 			return c.PutFile(ctx, files[i], in.Digest)
 		}})
@@ -394,7 +395,7 @@ func (c *Client) wrapDefinitionError(ctx context.Context, op string, err error) 
 // files and blobs are as in a Submission. It is never retried: that could make two revisions.
 func (c *Client) RegisterDefinition(ctx context.Context, d *volleyv1.Definition, files []string, blobs []Blob) (*volleyv1.Definition, error) {
 	const op = "register definition"
-	if err := c.upload(ctx, d.GetSpec().GetInputs(), files); err != nil {
+	if err := c.upload(ctx, d.GetSpec(), files); err != nil {
 		return nil, err
 	}
 	if err := c.uploadBlobs(ctx, blobs); err != nil {
@@ -570,8 +571,8 @@ func (c *Client) PutFile(ctx context.Context, path string, digest []byte) error 
 
 // putArchive stores the archive of an environment. It includes files that were
 // compiled since its digest was computed, so the input gets the current digest.
-func (c *Client) putArchive(ctx context.Context, dir string, in *volleyv1.Input) error {
-	root := strings.TrimSuffix(dir, "/"+in.Path)
+func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volleyv1.Input) error {
+	root := cmp.Or(startDir, strings.TrimSuffix(dir, "/"+in.Path))
 	sum, size := sha256.New(), int64(0)
 	if err := environment.Pack(ctx, root, dir, io.MultiWriter(sum, sizeWriter{&size})); err != nil {
 		return &Error{Kind: Invalid, Op: "store " + dir, Msg: err.Error(), Err: err}

@@ -105,7 +105,11 @@ func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 		total += row.size
 		count += row.count
 	}
-	fmt.Fprintf(w, "\n%s, %s:\n", render.Plural(count, "file"), render.Bytes(total))
+	where := ""
+	if start := sharding.StartDir(l.Spec); start != l.Spec.GetSubmitDir() {
+		where = "; tasks start in a copy of " + render.Clean(start)
+	}
+	fmt.Fprintf(w, "\n%s, %s%s:\n", render.Plural(count, "file"), render.Bytes(total), where)
 	t := render.Table{Header: []string{"FILE", "SIZE", "WHY"}, Right: []bool{false, true, false}, Style: style}
 	for _, row := range rows[:min(len(rows), maxFileRows)] {
 		name := row.name

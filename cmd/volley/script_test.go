@@ -39,6 +39,10 @@ func TestScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	uv, err := filepath.Abs("../../.bin/uv/bin") // see `make uv`
+	if err != nil {
+		t.Fatal(err)
+	}
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
@@ -47,6 +51,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("XDG_CONFIG_HOME", filepath.Join(e.WorkDir, "config"))
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
 			e.Setenv("STORED", stored)
+			e.Setenv("UV_BIN", uv)
 			e.Setenv("CUDA_VISIBLE_DEVICES", "") // no warning about the GPUs of the machine that runs the tests
 			// Under -race every process would sleep a second before it exits.
 			e.Setenv("GORACE", "atexit_sleep_ms=0")
@@ -58,6 +63,13 @@ func TestScripts(t *testing.T) {
 				e.Setenv(name, port)
 			}
 			return nil
+		},
+		Condition: func(name string) (bool, error) {
+			if name != "uv" {
+				return false, errors.New("unknown condition " + name)
+			}
+			_, err := os.Stat(filepath.Join(uv, "uv"))
+			return err == nil, nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"rc":        cmdRC,

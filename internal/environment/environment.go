@@ -46,6 +46,15 @@ func Containing(top, path string) string {
 	return ""
 }
 
+// ProjectOf returns the nearest directory that holds both start, where tasks
+// start, and the environment or file at path. Both are absolute.
+func ProjectOf(start, path string) string {
+	for start != filepath.Dir(start) && !isInside(path, start) {
+		start = filepath.Dir(start)
+	}
+	return start
+}
+
 // entry is a file of an environment at the time of the listing.
 type entry struct {
 	rel  string

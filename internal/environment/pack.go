@@ -20,7 +20,7 @@ import (
 // ErrChanged means that the environment was modified while it was read.
 var ErrChanged = errors.New("it changed while being read")
 
-// Pack writes the archive of the environment in dir, which belongs to the project in
+// Pack writes the archive of the environment in dir, for tasks that start in
 // root. Names in it are relative to dir.
 func Pack(ctx context.Context, root, dir string, w io.Writer) error {
 	l, err := List(ctx, dir)

@@ -16,15 +16,15 @@ const maxRewritten = 1 << 20
 
 // rewriter returns the function that makes a file relocatable, or nil if it
 // needs none. Only files of known kinds are changed.
-func rewriter(root, dir, rel string, info fs.FileInfo) func(string) string {
+func rewriter(start, dir, rel string, info fs.FileInfo) func(string) string {
 	if info.Size() > maxRewritten {
 		return nil
 	}
-	name := filepath.Base(rel)
+	root, name := ProjectOf(start, dir), filepath.Base(rel)
 	parent := filepath.Join(dir, filepath.Dir(rel))
 	switch {
 	case filepath.Dir(rel) == "bin" && name == "activate":
-		return func(s string) string { return relocateActivate(s, root, dir) }
+		return func(s string) string { return relocateActivate(s, start, dir) }
 	case filepath.Dir(rel) == "bin" && info.Mode()&0o111 != 0:
 		return func(s string) string { return relocateShebang(s, dir) }
 	case strings.HasSuffix(name, ".pth") || strings.HasSuffix(name, ".egg-link"):
@@ -72,8 +72,8 @@ func shellShebang(program, arguments string) string {
 // relocateActivate makes the activate script find the environment by its own
 // path if the shell knows that, and otherwise from the task's initial
 // directory.
-func relocateActivate(s, root, dir string) string {
-	rel, err := filepath.Rel(root, dir)
+func relocateActivate(s, start, dir string) string {
+	rel, err := filepath.Rel(start, dir)
 	if err != nil {
 		return s
 	}

@@ -105,7 +105,7 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 }
 
 // warnIfOnlyInCwd warns of a file that is in the current directory but not
-// beside the job file: `volley run jobs/a.yaml` with t.py in the current
+// where tasks start: `volley run jobs/a.yaml` with x.csv in the current
 // directory.
 func (c *commandInputs) warnIfOnlyInCwd(n *node, path, w string) {
 	here, err := os.Getwd()
@@ -120,8 +120,8 @@ func (c *commandInputs) warnIfOnlyInCwd(n *node, path, w string) {
 	}
 	c.warnedOfCwd = true // one warning is enough
 	hint := "move the job file there"
-	if up, err := filepath.Rel(c.dir, here); err == nil {
-		hint += fmt.Sprintf(", or write `workdir: %s`, which runs tasks there", filepath.ToSlash(up))
+	if up, err := filepath.Rel(c.base, here); err == nil {
+		hint = fmt.Sprintf("write %s, or %s", clip(filepath.Join(up, w), 200), hint)
 	}
 	c.report.warn(n.diag(path, fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
 }
@@ -145,6 +145,7 @@ func (c *commandInputs) pathOf(w string) (text, abs string, ok bool) {
 func (c *commandInputs) addNamed(abs string, n *node, path string) {
 	// Older clients did not list files outside the project.
 	c.inputs.opened = c.inPlace && !dirContains(c.dir, abs) && !dirContains(c.base, abs)
+	c.extendTo(abs)
 	if c.inputs.addFile(abs, n, path, true); c.inputs.items[abs] != nil {
 		c.inputs.items[abs].incidental = false
 	}

@@ -29,6 +29,7 @@ type digester struct {
 // digest sets it.in. It hashes the file's content or, for a large file, its
 // size and time.
 func (d *digester) digest(ctx context.Context, it *inputItem) error {
+	defer func() { sharding.EscapeNames(it.input) }()
 	if in, err := d.nonFileInput(ctx, it); in != nil || err != nil {
 		it.input = in
 		return err
@@ -111,6 +112,13 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 		in.Archive, in.Digest, in.Size, in.Identity = true, s.Digest, s.Size, s.Identity
 	case externalDirectory:
 		return externalInput(ctx, it)
+	case outputLink:
+		place, err := externalPlace(it.abs)
+		if err != nil {
+			return nil, err
+		}
+		sum := sha256.Sum256([]byte("volley output link 1\x00" + place))
+		in.Directory, in.External, in.Digest = true, place, sum[:]
 	case watchedDirectory:
 		in.Directory, in.External, in.Size, in.Identity = true, it.abs, it.size, it.identity
 	case repository:
@@ -134,16 +142,11 @@ func (d *digester) largeEnvironmentInput(it *inputItem) *volleyv1.Input {
 // the names, sizes and times of the files, because there may be too much to
 // read at every submission.
 func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
-	place, err := os.Readlink(it.abs)
-	if err != nil { // a directory behind the link
-		if place, err = filepath.EvalSymlinks(it.abs); err != nil {
-			return nil, err
-		}
+	place, err := externalPlace(it.abs)
+	if err != nil {
+		return nil, err
 	}
-	if !filepath.IsAbs(place) {
-		place = filepath.Join(filepath.Dir(it.abs), place)
-	}
-	in := &volleyv1.Input{Path: it.name, Directory: true, External: filepath.Clean(place)}
+	in := &volleyv1.Input{Path: it.name, Directory: true, External: place}
 	sum := sha256.New()
 	fmt.Fprintf(sum, "volley external directory 1\x00%s\x00", it.name)
 	err = filepath.WalkDir(it.abs+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
@@ -158,6 +161,8 @@ func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) 
 			return fs.SkipDir
 		case e.IsDir():
 			return nil // its mtime changes whenever a file is created in it
+		case it.isOutput != nil && it.isOutput(path):
+			return nil
 		}
 		info, err := e.Info()
 		if err != nil {
@@ -173,6 +178,18 @@ func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) 
 	})
 	in.Digest = sum.Sum(nil)
 	return in, err
+}
+
+// externalPlace returns the target of a link, or the real path of a directory behind one.
+func externalPlace(abs string) (string, error) {
+	place, err := os.Readlink(abs)
+	if err != nil {
+		return filepath.EvalSymlinks(abs)
+	}
+	if !filepath.IsAbs(place) {
+		place = filepath.Join(filepath.Dir(abs), place)
+	}
+	return filepath.Clean(place), nil
 }
 
 type contextReader struct {

@@ -19,8 +19,8 @@
 // spec from the tables of keys (keys.go and a file for each mapping);
 // specChecker and templateChecker check what spans several keys. Then a loader
 // has an imageLoader complete the container, and fills an inputSet, with the
-// help of commandInputs, programInputs and watcher, and a digester hashes the
-// inputs. Last, a pathNamer collects the paths that the job names, and a
+// help of layoutFinder, commandInputs, programInputs and watcher, and a digester
+// hashes the inputs. Last, a pathNamer collects the paths that the job names, and a
 // pathWatcher records their state in JobSpec.provenance.
 //
 // Errors. Load returns an [*Error]: a list of [Diagnostic], in the order of the

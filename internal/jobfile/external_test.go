@@ -66,8 +66,8 @@ func TestLinksOut(t *testing.T) {
 	}
 }
 
-// TestOutside: a program finds its way to modules beside the folder. Tasks that run in the
-// folder have them too, others do not, and are told so.
+// TestOutside: a program finds its way to modules beside the folder. Tasks get copies
+// of them, or use them in place if they run in the folder.
 func TestOutside(t *testing.T) {
 	t.Parallel()
 	top := tree(t, map[string]string{
@@ -76,11 +76,8 @@ func TestOutside(t *testing.T) {
 	})
 	dir, place := filepath.Join(top, "flows"), strings.TrimPrefix(top, "/")+"/"
 	l := loadIn(t, dir, "command: [python3, t.py]", Options{})
-	if diff := cmp.Diff([]string{"t.py"}, names(l)); diff != "" {
-		t.Errorf("(-want +got)\n%s", diff)
-	}
-	if len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message, "../src/m.py, imported by t.py, is outside") {
-		t.Errorf("warnings %v, want one of ../src/m.py", l.Warnings)
+	if diff := cmp.Diff([]string{"../src/m.py", "../src/n.py", "../src/o.py", "t.py"}, names(l)); diff != "" || len(l.Warnings) > 0 {
+		t.Errorf("warnings %v (-want +got)\n%s", l.Warnings, diff)
 	}
 	l = loadIn(t, dir, "run: python3 t.py; cat ../x.csv\nworkdir: .", Options{})
 	if diff := cmp.Diff([]string{"t.py", place + "src/m.py", place + "src/n.py", place + "src/o.py", place + "x.csv"}, names(l)); diff != "" || len(l.Warnings) > 0 {

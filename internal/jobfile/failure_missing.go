@@ -32,7 +32,7 @@ var messageWords = strings.Fields("file directory module error open load read so
 // of a file or Python package that the submitter has, or returns "". output is
 // the tail of the task's output. It reads the submit directory.
 func missingInputHint(spec *volleyv1.JobSpec, output string) string {
-	if spec.GetSubmitDir() == "" || spec.GetContainer().GetDirectory() != "" { // there, inputs would not help
+	if sharding.StartDir(spec) == "" || spec.GetContainer().GetDirectory() != "" { // there, inputs would not help
 		return ""
 	}
 	inPlace := spec.GetWorkdir() != "" // tasks see the directory itself
@@ -71,12 +71,7 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 				continue
 			}
 			if name := missingFile(spec, word); name != "" {
-				return addInputHint(name)
-			}
-			if strings.HasPrefix(word, "../") {
-				if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), word)); err == nil {
-					return word + " is outside the job file's directory, so tasks do not have it: write `workdir: .` to run them in that directory, or copy it beside the job file and name it in `inputs`"
-				}
+				return addInputHint(spec, name)
 			}
 		}
 	}
@@ -132,7 +127,7 @@ func missingImageFileHint(spec *volleyv1.JobSpec, output string) string {
 				!slices.ContainsFunc(wordsOfMessage(line), func(said string) bool { return strings.HasSuffix("/"+said, "/"+path.Clean(word)) }) {
 				continue
 			}
-			if _, err := os.Lstat(filepath.Join(cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir()), word)); err != nil {
+			if _, err := os.Lstat(filepath.Join(cmp.Or(spec.GetWorkdir(), sharding.StartDir(spec)), word)); err != nil {
 				return imageDirectoryHint(spec.GetContainer(), word)
 			}
 		}
@@ -154,7 +149,7 @@ func imageDirectoryHint(c *volleyv1.Container, file string) string {
 // mistypedFileHint suggests a similar name for a file of the command that does
 // not exist and that the line of output mentions.
 func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
-	dir := cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir())
+	dir := cmp.Or(spec.GetWorkdir(), sharding.StartDir(spec))
 	for _, word := range append(shellWords(spec.GetRun()), spec.GetCommand()...) {
 		if path.Ext(word) == "" || !filepath.IsLocal(word) || !strings.Contains(line, path.Clean(word)) {
 			continue
@@ -170,8 +165,12 @@ func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
 	return ""
 }
 
-func addInputHint(name string) string {
-	return fmt.Sprintf("%s is beside the job file, but tasks do not have it: write `inputs: [%s]`", name, flowWord(name))
+func addInputHint(spec *volleyv1.JobSpec, name string) string {
+	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), name))
+	if escapes(written) {
+		where = "above"
+	}
+	return fmt.Sprintf("%s is %s the job file, but tasks do not have it: write `inputs: [%s]`", name, where, flowWord(written))
 }
 
 // missingModuleHint looks for a Python module, and then for its parent
@@ -181,7 +180,7 @@ func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
 	for below := name; below != "."; below = path.Dir(below) {
 		for _, file := range []string{below + ".py", below} {
 			if missingFile(spec, file) != "" {
-				return addInputHint(file)
+				return addInputHint(spec, file)
 			}
 		}
 	}
@@ -193,7 +192,7 @@ func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
 	}
 	for _, dir := range []string{"src", "lib", "python"} {
 		for _, file := range []string{top + ".py", top} {
-			if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), dir, file)); err == nil {
+			if _, err := os.Stat(filepath.Join(sharding.StartDir(spec), dir, file)); err == nil {
 				return fmt.Sprintf("%s is in %s, which is not on Python's search path: write `env: {PYTHONPATH: %s}`", top, dir, dir)
 			}
 		}
@@ -205,18 +204,18 @@ func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
 // one only if their command names it, or if it is on their PATH.
 func unusedEnvironmentHint(spec *volleyv1.JobSpec, module string) string {
 	top, _, _ := strings.Cut(module, ".")
-	found, _ := fs.Glob(os.DirFS(spec.GetSubmitDir()), "*/lib/python3*/site-packages/"+top+"*") // the pattern is valid
+	found, _ := fs.Glob(os.DirFS(sharding.StartDir(spec)), "*/lib/python3*/site-packages/"+top+"*") // the pattern is valid
 	for _, at := range found {
 		if rest, _, _ := strings.Cut(path.Base(at)[len(top):], "."); rest != "" {
 			continue // another package with the same prefix
 		}
 		name, _, _ := strings.Cut(at, "/")
-		dir := filepath.Join(spec.GetSubmitDir(), name)
+		dir := filepath.Join(sharding.StartDir(spec), name)
 		python := filepath.Join(dir, "bin", "python")
 		if _, err := os.Stat(python); err != nil || !environment.Is(dir) {
 			continue
 		}
-		if rel, err := filepath.Rel(cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir()), python); err == nil {
+		if rel, err := filepath.Rel(cmp.Or(spec.GetWorkdir(), sharding.StartDir(spec)), python); err == nil {
 			python = rel
 		}
 		return fmt.Sprintf("%s is installed in %s, which the task did not use: write `%s` in place of `python`", top, name, python)
@@ -224,7 +223,7 @@ func unusedEnvironmentHint(spec *volleyv1.JobSpec, module string) string {
 	return ""
 }
 
-// missingFile returns the path, relative to the job file, of the file that a
+// missingFile returns the path, relative to where tasks start, of the file that a
 // word of a message names, if it exists there and is not an input. For an
 // absolute path it tries each suffix, since the path begins with the task's own
 // directory.
@@ -237,10 +236,10 @@ func missingFile(spec *volleyv1.JobSpec, word string) string {
 				return ""
 			}
 		}
-		if name == "." || !filepath.IsLocal(name) {
+		if base := path.Base(name); base == "." || base == ".." {
 			return ""
 		}
-		if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), name)); err == nil {
+		if _, err := os.Stat(filepath.Join(sharding.StartDir(spec), name)); err == nil {
 			break
 		}
 		if !whole {

@@ -28,7 +28,7 @@ func TestMissingInput(t *testing.T) {
 		"ModuleNotFoundError: No module named 'numpy.linalg'":                                  "numpy is installed in .venv, which the task did not use: write `.venv/bin/python` in place of `python`",
 		"ModuleNotFoundError: No module named 'yaml'":                                          "",
 		"ModuleNotFoundError: No module named 'scipy'":                                         "",
-		"cat: ../" + filepath.Base(dir) + "/file: No such file or directory":                   "write `workdir: .`",
+		"cat: ../" + filepath.Base(dir) + "/file: No such file or directory":                   "inputs: [file]",
 		"cat: ../nowhere: No such file or directory":                                           "",
 		"FileNotFoundError: [Errno 2] No such file or directory: 'weights.bin'":                "inputs: [weights.bin]",
 		"FileNotFoundError: [Errno 2] No such file or directory: 'corpus'":                     "inputs: [corpus]",

@@ -31,7 +31,7 @@ type ignoreRules struct {
 	excludes []string
 }
 
-// newIgnoreRules reads the rules for dir, the directory of the job file self.
+// newIgnoreRules reads the rules for dir, which holds the job file self or lies above it.
 func newIgnoreRules(dir, self string, getenv func(string) (string, bool)) *ignoreRules {
 	i := &ignoreRules{dir: dir, repository: dir, volley: gitignore.New(""), loaded: map[string]bool{}}
 	for at := dir; ; at = filepath.Dir(at) {

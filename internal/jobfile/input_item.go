@@ -22,6 +22,7 @@ const (
 	linkedFile         // a file of the project that tasks get a link to
 	watchedDirectory   // used in place, needs no link; identity stands for its content
 	repository         // a link to .git
+	outputLink         // a link out of the project through which tasks write; only its target counts
 )
 
 type inputItem struct {
@@ -41,6 +42,8 @@ type inputItem struct {
 	listing *environment.Listing
 	// identity replaces the content in the job's identity, if set.
 	identity []byte
+	// isOutput reports whether tasks write a file of an externalDirectory; nil: they write none.
+	isOutput func(file string) bool
 	// incidental: see InputFile.Incidental.
 	incidental bool
 }

@@ -46,6 +46,8 @@ type inputSet struct {
 	// outsideLinks were found by a walk and lead out of the project. They are
 	// not followed, because nothing has asked for their targets.
 	outsideLinks []*inputItem
+	// outputLinks are the items of that kind.
+	outputLinks []*inputItem
 	// environments are the paths of the items of kind packageEnvironment.
 	environments []string
 	// leftOut are the files and directories that ignore rules have excluded.
@@ -66,9 +68,13 @@ func (s *inputSet) addAllDeclared(ctx context.Context, list *node) error {
 
 // addDeclared adds one element of `inputs`.
 func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error {
-	abs := filepath.Join(s.dir, filepath.FromSlash(n.text))
+	abs := filepath.Join(s.jobDir(), filepath.FromSlash(n.text))
 	s.declared = abs
 	info, err := os.Stat(abs)
+	patterns, braceErr := sharding.ExpandBraces(n.text)
+	if err == nil {
+		s.extendTo(abs)
+	}
 	switch {
 	case err == nil && s.isImage(abs):
 		s.report.errorf(n, path, "remove it", "%s: %s belongs to the job's image, which tasks have anyway", path, clip(n.text, 200))
@@ -84,19 +90,23 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 		}
 		switch {
 		case len(s.items) > items || s.full || s.hasItemsBelow(abs):
-		case abs == s.dir && len(s.leftOut) > left: // --dry-run lists what is left out
-		case abs == s.dir || s.inPlace:
+		case s.isTop(abs) && len(s.leftOut) > left: // --dry-run lists what is left out
+		case s.isTop(abs) || s.inPlace:
 			s.report.errorf(n, path, "", "%s: there are no files in %q", path, n.text)
 		default:
 			s.addEmptyDirectory(abs, n, path)
 		}
 	case err == nil:
 		s.addFile(abs, n, path, true)
-	case errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(n.text, "*?["):
-		return s.addGlob(ctx, n, path)
+	case braceErr != nil:
+		s.report.errorf(n, path, "", "%s: %s: %v", path, clip(n.text, 200), braceErr)
+	case errors.Is(err, fs.ErrNotExist) && (len(patterns) > 1 || strings.ContainsAny(n.text, "*?[")):
+		return s.addGlobs(ctx, patterns, n, path)
 	case errors.Is(err, fs.ErrNotExist):
 		hint := ""
-		if near := sharding.NearestFile(abs, false); near != "" {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(s.jobDir()), n.text)); err == nil {
+			hint = fmt.Sprintf("paths in `inputs` start at the job file: did you mean ../%s?", n.text)
+		} else if near := sharding.NearestFile(abs, false); near != "" {
 			hint = fmt.Sprintf("did you mean %s?", replaceBase(n.text, near))
 		}
 		s.report.errorf(n, path, hint, "%s: %s: no such file or directory", path, clip(n.text, 200))
@@ -116,32 +126,46 @@ func (s *inputSet) hasItemsBelow(dir string) bool {
 	return false
 }
 
-// addGlob adds the files that a pattern matches. `**` crosses directories.
-func (s *inputSet) addGlob(ctx context.Context, n *node, path string) error {
+// addGlobs adds the files that patterns match, which are the alternatives of
+// one element of `inputs`. `**` crosses directories.
+func (s *inputSet) addGlobs(ctx context.Context, patterns []string, n *node, path string) error {
 	const most = 8
-	pattern := strings.Split(filepath.ToSlash(filepath.Clean(filepath.FromSlash(n.text))), "/")
 	if strings.Count(n.text, "**") > most {
 		s.report.errorf(n, path, "one is enough", "%s: more than %d `**` in one pattern", path, most)
 		return nil
 	}
-	for i, p := range pattern {
-		var err error
-		if pattern[i], err = sharding.TranslateGlob(p); err != nil {
-			s.report.errorf(n, path, err.Error(), "%s: %q is not a valid glob pattern", path, clip(n.text, 200))
-			return nil
-		}
-	}
-	// Start the walk below the leading elements that have no wildcard.
-	top := s.dir
-	for len(pattern) > 1 && !strings.ContainsAny(pattern[0], "*?[\\") {
-		top = filepath.Join(top, pattern[0])
-		pattern = pattern[1:]
-	}
 	found := false
-	if info, err := os.Stat(top); err == nil && info.IsDir() {
+	for _, text := range patterns {
+		top := filepath.Join(s.jobDir(), filepath.FromSlash(text))
+		if _, err := os.Stat(top); err == nil { // {conf,data}
+			alternative := *n
+			alternative.text, found = text, true
+			if err := s.addDeclared(ctx, &alternative, path); err != nil {
+				return err
+			}
+			continue
+		}
+		pattern := strings.Split(filepath.ToSlash(filepath.Clean(filepath.FromSlash(text))), "/")
+		for i, p := range pattern {
+			var err error
+			if pattern[i], err = sharding.TranslateGlob(p); err != nil {
+				s.report.errorf(n, path, err.Error(), "%s: %q is not a valid glob pattern", path, clip(n.text, 200))
+				return nil
+			}
+		}
+		// Start the walk below the leading elements that have no wildcard.
+		for top = s.jobDir(); len(pattern) > 1 && !strings.ContainsAny(pattern[0], "*?[\\"); pattern = pattern[1:] {
+			top = filepath.Join(top, pattern[0])
+		}
+		if info, err := os.Stat(top); err != nil || !info.IsDir() {
+			continue
+		}
 		err := s.addTree(ctx, top, n, path, func(rel string, dir bool) bool {
 			ok := matchPath(pattern, strings.Split(rel, "/"), dir)
-			found = found || ok && !dir
+			if ok && !dir {
+				found = true
+				s.extendTo(filepath.Join(top, rel))
+			}
 			return ok
 		})
 		if err != nil {
@@ -149,7 +173,7 @@ func (s *inputSet) addGlob(ctx context.Context, n *node, path string) error {
 		}
 	}
 	if !found && !s.full {
-		s.report.errorf(n, path, "", "%s: nothing matches %q in %s", path, clip(n.text, 200), s.dir)
+		s.report.errorf(n, path, "", "%s: nothing matches %q in %s", path, clip(n.text, 200), s.jobDir())
 	}
 	return nil
 }
@@ -176,7 +200,7 @@ func matchPath(pattern, segs []string, dir bool) bool {
 // addTree adds the files below top for which keep returns true, or all if keep
 // is nil.
 func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string, keep func(rel string, dir bool) bool) error {
-	whole := top == s.dir && keep == nil
+	whole := s.isTop(top) && keep == nil
 	// The trailing slash makes WalkDir follow top if it is a link.
 	return filepath.WalkDir(top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
 		if ctx.Err() != nil {
@@ -199,7 +223,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if e.Name() == ".volleyignore" || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
 			return nil // results are left from an earlier run
 		}
-		if !slices.Contains(skippedDirs, e.Name()) && s.ignore().match(p, e.IsDir(), whole) {
+		if !slices.Contains(skippedDirs, e.Name()) && s.isIgnored(p, e.IsDir(), whole) {
 			if s.leftOut = append(s.leftOut, s.rel(p)); e.IsDir() {
 				return fs.SkipDir
 			}
@@ -272,7 +296,7 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	case err != nil:
 		odd("", "cannot be read: "+errorReason(err))
 		return
-	case info.IsDir() && !named && !s.inPlace && dirContains(s.realDir, real):
+	case info.IsDir() && !named && !s.inPlace && s.containsReal(real):
 		s.dirLinks = append(s.dirLinks, &inputItem{abs: abs, name: s.rel(abs), at: n, path: path, kind: directoryLink, why: s.currentReason()})
 		return
 	case info.IsDir():
@@ -284,7 +308,7 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	}
 	name, ok := s.inputName(abs)
 	if !ok {
-		odd("copy it beside the job file, or write `workdir: .`, which uses files in place", "is outside the job file's directory")
+		odd("write `workdir: .`, which uses files in place", "is outside the project")
 		return
 	}
 	if len(s.items) >= s.o.SnapshotFiles {
@@ -305,7 +329,7 @@ func (s *inputSet) markIncidental(abs string) {
 // addEmptyDirectory records a directory that tasks need even if no input is in
 // it.
 func (s *inputSet) addEmptyDirectory(abs string, n *node, path string) {
-	if name, ok := relWithin(s.dir, abs); ok && !s.inPlace {
+	if name, ok := s.nameInProject(abs); ok && !s.inPlace {
 		s.emptyDirs = append(s.emptyDirs, &inputItem{abs: abs, name: name, at: n, path: path, kind: emptyDirectory, why: s.currentReason()})
 	}
 }
@@ -315,7 +339,7 @@ func (s *inputSet) addEnvironment(dir string, n *node, path string) {
 	if s.items[dir] != nil || s.full || s.leavesOut(dir) {
 		return
 	}
-	name, ok := relWithin(s.dir, dir)
+	name, ok := s.nameInProject(dir)
 	if !ok {
 		return
 	}
@@ -335,8 +359,8 @@ func (s *inputSet) leavesOut(dir string) bool {
 // job runs in place.
 func (s *inputSet) addExternalDirectory(dir string, n *node, path string) bool {
 	real, err := filepath.EvalSymlinks(dir)
-	name, ok := relWithin(s.dir, dir)
-	if err != nil || !ok || s.inPlace || dirContains(s.realDir, real) {
+	name, ok := s.nameInProject(dir)
+	if err != nil || !ok || s.inPlace || s.containsReal(real) {
 		return false
 	}
 	switch {
@@ -359,7 +383,7 @@ func (s *inputSet) currentReason() string {
 // outside both the project and top, and reports whether it is.
 func (s *inputSet) noteOutsideLink(top, link string, n *node, path string) bool {
 	real, err := filepath.EvalSymlinks(link)
-	if err != nil || s.inPlace || dirContains(s.realDir, real) {
+	if err != nil || s.inPlace || s.containsReal(real) {
 		return false
 	}
 	if top, err := filepath.EvalSymlinks(top); err == nil && dirContains(top, real) {
@@ -371,7 +395,7 @@ func (s *inputSet) noteOutsideLink(top, link string, n *node, path string) bool 
 
 // inExternal reports whether path is below an external directory.
 func (s *inputSet) inExternal(path string) bool {
-	for dir := filepath.Dir(path); dirContains(s.dir, dir); dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(path); s.contains(dir) && dir != "/"; dir = filepath.Dir(dir) {
 		if it := s.items[dir]; it != nil && it.kind == externalDirectory {
 			return true
 		}
@@ -415,7 +439,7 @@ func (s *inputSet) resolveLinksAndDirs() {
 	s.dropBelowExternal()
 	holds := map[string]bool{} // directories with items
 	for abs := range s.items {
-		for dir := filepath.Dir(abs); !holds[dir] && dirContains(s.dir, dir); dir = filepath.Dir(dir) {
+		for dir := filepath.Dir(abs); !holds[dir] && s.contains(dir) && dir != "/"; dir = filepath.Dir(dir) {
 			holds[dir] = true
 		}
 	}
@@ -429,7 +453,7 @@ func (s *inputSet) resolveLinksAndDirs() {
 		s.warnLink(it, holds, "is a link to a directory", "name the link's target instead")
 	}
 	for _, it := range s.emptyDirs {
-		if !holds[it.abs] && s.items[it.abs] == nil && !s.inExternal(it.abs) {
+		if !holds[it.abs] && s.items[it.abs] == nil && !s.inExternal(it.abs) && s.outputLinkAbove(it.abs) == nil {
 			s.items[it.abs] = it
 		}
 	}
@@ -445,7 +469,7 @@ func (s *inputSet) resolveLinksAndDirs() {
 }
 
 // dropBelowExternal removes inputs that tasks reach through an external
-// directory anyway.
+// directory anyway. Files behind an outputLink stay, to be watched.
 func (s *inputSet) dropBelowExternal() {
 	for _, it := range s.items {
 		if it.kind != externalDirectory {
@@ -457,6 +481,23 @@ func (s *inputSet) dropBelowExternal() {
 			}
 		}
 	}
+	for abs, it := range s.items {
+		if link := s.outputLinkAbove(abs); link != nil && it.kind == plainFile {
+			it.kind = linkedFile
+		} else if link != nil && it.kind != linkedFile {
+			delete(s.items, abs)
+		}
+	}
+}
+
+// outputLinkAbove returns the item of kind outputLink behind which a path lies, or nil.
+func (s *inputSet) outputLinkAbove(path string) *inputItem {
+	for _, it := range s.outputLinks {
+		if it.abs != path && dirContains(it.abs, path) {
+			return it
+		}
+	}
+	return nil
 }
 
 // warnOutsideLinks warns of links that leave the project and did not become
@@ -493,11 +534,11 @@ func (s *inputSet) addPrivateDirectories() {
 	}
 	seen := map[string]bool{s.dir: true}
 	for _, it := range slices.Collect(maps.Values(s.items)) {
-		for dir := filepath.Dir(it.abs); !seen[dir] && dirContains(s.dir, dir); dir = filepath.Dir(dir) {
+		for dir := filepath.Dir(it.abs); !seen[dir] && s.contains(dir) && dir != "/"; dir = filepath.Dir(dir) {
 			seen[dir] = true
-			name, ok := relWithin(s.dir, dir)
+			name, ok := s.nameInProject(dir)
 			info, err := os.Lstat(dir)
-			if !ok || err != nil || !info.IsDir() || s.items[dir] != nil || s.inExternal(dir) {
+			if !ok || err != nil || !info.IsDir() || s.items[dir] != nil || s.inExternal(dir) || s.outputLinkAbove(dir) != nil {
 				continue
 			}
 			// A directory that its owner cannot write to could not be reset for

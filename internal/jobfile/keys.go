@@ -185,7 +185,7 @@ var jobFields = []field[jobSpec]{
 	},
 	{
 		key: "inputs", typ: "list of paths",
-		doc:     "Files, directories and globs (`**` crosses directories) beside the job file that the tasks read. Each task gets its own copy at the same relative path, as it was at submit; a change runs all tasks again. Files that `command` or `run` names, and what they import and open, are found automatically: see docs/projects.md.",
+		doc:     "Files, directories and globs (`**` crosses directories, `{a,b}` gives alternatives), relative to the job file, that the tasks read. Each task gets its own copy at the same relative path, as it was at submit; a change runs all tasks again. Files that `command` or `run` names, and what they import and open, are found automatically: see docs/projects.md.",
 		example: "inputs: [conf.yaml, lib, \"data/*.csv\"]", read: readInputs,
 	},
 	{
@@ -261,9 +261,9 @@ func readInputs(d *decoder, n *node, path string, _ jobSpec) {
 			d.errorf(it, at, "inputs are the same for every task; name a directory or use a glob", "%s: %q contains a placeholder", at, clip(w, 60))
 		case strings.Contains(w, "://"):
 			d.errorf(it, at, "name files beside the job file", "%s: %q: remote inputs are not supported by this version", at, clip(w, 60))
-		case strings.HasPrefix(w, "/"), escapes(w):
-			d.errorf(it, at, "copy or link it beside the job file, or set `workdir:` and let the tasks open it themselves",
-				"%s: %q is outside the job file's directory", at, clip(w, 60))
+		case strings.HasPrefix(w, "/"):
+			d.errorf(it, at, "write a relative path, link it beside the job file, or set `workdir:` and let the tasks open it themselves",
+				"%s: %q is an absolute path", at, clip(w, 60))
 		}
 	}
 }

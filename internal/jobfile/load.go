@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -106,7 +107,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if spec.Name == "" {
 		spec.Name = defaultName(l.abs)
 	}
-	spec.SubmitDir = l.dir
+	if spec.SubmitDir = l.dir; !utf8.ValidString(l.dir) {
+		return nil, &Error{[]Diagnostic{{File: l.Name, Message: fmt.Sprintf("the path of its directory, %q, is not UTF-8", l.dir), Hint: "rename the directory"}}}
+	}
 	if l.o.Register || l.o.singleCommand || forbidsReuse(root) { // such jobs run every time
 		spec.Provenance = nil
 	} else {
@@ -150,9 +153,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)
 		if it.opened {
-			spec.Opened = append(spec.Opened, it.name)
+			spec.Opened = append(spec.Opened, it.input.Path)
 		}
-		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.name, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
+		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
 	}
 	return out, nil
 }
@@ -247,6 +250,9 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
 	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
+	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
+		return nil, err
+	}
 	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
 		return nil, err
 	}
@@ -266,6 +272,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 		return nil, err // report errors before reading gigabytes
 	}
 	l.leftOut = inputs.leftOut
+	setStartDir(l.Spec, dir.dir, list)
 
 	d := digester{projectDir: dir, cache: openDigestCache(l.o.CacheDir, l.dir)}
 	defer d.cache.save(l.dir)

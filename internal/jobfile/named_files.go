@@ -60,7 +60,7 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 				effect = "tasks may not have them, and " + effect
 			}
 			hint := "map over a glob of the files, or use --fresh after a change"
-			if rel, ok := relWithin(inputs.dir, file); ok {
+			if rel := relOrAbs(inputs.jobDir(), file); inputs.contains(file) {
 				hint = fmt.Sprintf("if tasks read them, write `inputs: [%q]`, or map over a glob of the files", filepath.ToSlash(filepath.Join(filepath.Dir(rel), "*"+filepath.Ext(rel))))
 			}
 			inputs.report.warn(root.find("map.over").node.diag("map.over",

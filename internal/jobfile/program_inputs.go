@@ -70,20 +70,27 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	if at == nil {
 		return nil
 	}
+	layout := layoutFinder{pi}
+	reached := layout.extendToPrograms(ctx, root, above)
 	f := pi.scanProgram(ctx, root, above)
 	pi.logs = append(pi.logs, f.Log)
 	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
 		return err
 	}
 	key = keyPath(path, key)
-	all := f.Log.Files()
+	all := withMissing(f.Log.Files(), reached)
+	layout.noteUvProject(f)
 	if pi.container != nil {
 		all = slices.DeleteFunc(all, func(f project.Found) bool {
 			return pi.isImage(f.Path) || f.Outside && (f.Environment || f.Absolute && !pi.isUsersOwn(f.Path))
 		})
 		all = pi.dropWritableDirectories(ctx, all, root, above)
 	}
-	return pi.addFound(ctx, f.Log, all, at, key)
+	if err := pi.addFound(ctx, f.Log, all, at, key); err != nil {
+		return err
+	}
+	layout.addOutputLinks(f.Log, all, at, key)
+	return nil
 }
 
 // dropWritableDirectories leaves to pathWatcher the directories that programs reach only through a writable
@@ -122,15 +129,7 @@ func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []proj
 // scanProgram scans the command or run of a mapping: see addProgram.
 func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *project.Finder {
 	command, run := root.get("command"), root.get("run")
-	o := project.Options{Dirs: []string{pi.dir}, Base: pi.base, InPlace: pi.inPlace, Mounts: pi.mountSources()}
-	if pi.inPlace {
-		o.Dirs = append(o.Dirs, pi.base)
-	}
-	if pi.container == nil {
-		o.Path, _ = pi.o.Getenv("PATH")
-		o.Home, _ = pi.o.Getenv("HOME")
-	}
-	f := project.NewFinder(o)
+	f := pi.newFinder()
 	for _, top := range []*node{above, root} {
 		for _, n := range listItems(top.get("passEnv")) {
 			value, _ := pi.o.Getenv(n.text)
@@ -145,7 +144,7 @@ func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *pr
 		}
 	}
 	for _, env := range pi.inputs.environments {
-		f.AddEditableInstalls(pi.dir, env)
+		f.AddEditableInstalls(pi.finderPath(pi.dir), pi.finderPath(env))
 	}
 	if command != nil {
 		words := slices.Clone(pi.container.GetEntrypoint())
@@ -343,7 +342,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 		case found.Outside && !pi.inPlace:
 			if !lacking { // one warning is enough
 				pi.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is outside the job file's directory: tasks do not have it", pi.rel(found.Path), found.Why),
-					"write `workdir: .`, which uses files in place; or put the job file into a directory above both, if the program locates it relative to __file__"))
+					"name it in `inputs`"))
 			}
 			lacking = true
 		case found.Empty:
@@ -401,6 +400,9 @@ func (pi *programInputs) addFoundFile(found project.Found, n *node, path string)
 	if it == nil {
 		return
 	}
+	if found.Metadata && !known {
+		it.identity = emptyDigest[:]
+	}
 	it.incidental = found.Inferred && pi.inPlace && !known
 	if found.Inferred && !known {
 		pi.inferredBytes += pi.copiedBytes(it)
@@ -444,7 +446,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 	if m.files > maxMeasured {
 		what = fmt.Sprintf("%s, %s, has more than %d files", pi.rel(dir), pi.inputs.currentReason(), maxMeasured)
 	}
-	name, ok := relWithin(pi.dir, dir)
+	name, ok := pi.nameInProject(dir)
 	for abs, it := range pi.inputs.items {
 		ok = ok && (!dirContains(dir, abs) || !it.isDeclared())
 	}
@@ -469,7 +471,7 @@ func (pi *programInputs) addFoundEnvironment(found project.Found, n *node, path 
 		}
 		pi.report.warn(n.diag(path, "the environment "+found.Path+" is active here, but tasks use their worker's PATH", hint))
 	}
-	if dirContains(pi.dir, found.Path) {
+	if pi.contains(found.Path) {
 		pi.inputs.addEnvironment(found.Path, n, path)
 	} else if pi.inputs.items[found.Path] == nil {
 		pi.inputs.items[found.Path] = &inputItem{

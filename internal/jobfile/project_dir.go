@@ -16,15 +16,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// projectDir is the directory of the job file, and how the tasks see it. It
-// answers questions about paths for the types that collect inputs.
+// projectDir is the project of a job, and how the tasks see it. It answers
+// questions about paths for the types that collect inputs.
 type projectDir struct {
 	o Options
-	// dir holds the job file; realDir is dir with symbolic links resolved.
+	// dir is what the names of inputs are relative to: the directory of the job
+	// file, or the one above it in which tasks start (see findStartDir). realDir
+	// is dir with symbolic links resolved.
 	dir, realDir string
+	// above are the files and directories in the parents of dir that belong to
+	// the project too, because relative paths lead into them: see extendTo.
+	above []string
+	// probe is set while the programs are scanned for such paths.
+	probe *project.Probe
 	// base is the directory that paths in the command are relative to: the
 	// job's workdir, or else dir, whose inputs are copied to each task's own.
 	base string
@@ -40,25 +48,80 @@ type projectDir struct {
 	container *volleyv1.Container
 	imagePath string
 
-	ignored          *ignoreRules      // see ignore
-	environmentCache map[string]string // of environmentOf, by directory
+	ignored          map[string]*ignoreRules // of isIgnored, by directory
+	environmentCache map[string]string       // of environmentOf, by directory
 }
 
-// rel returns p relative to the job file, for messages.
-func (pd *projectDir) rel(p string) string {
-	if r, err := filepath.Rel(pd.dir, p); err == nil {
-		return filepath.ToSlash(r)
-	}
-	return p
+// jobDir returns the directory of the job file, which the paths in its keys are relative to.
+func (pd *projectDir) jobDir() string { return filepath.Dir(pd.jobFile) }
+
+// contains reports whether an absolute path belongs to the project.
+func (pd *projectDir) contains(abs string) bool {
+	return dirContains(pd.dir, abs) || slices.ContainsFunc(pd.above, func(entry string) bool { return dirContains(entry, abs) })
 }
 
 // nameOf returns a path as volleyv1.Provenance spells it.
 func (pd *projectDir) nameOf(abs string) string {
-	if name, ok := relWithin(pd.dir, abs); ok {
+	if name, ok := pd.nameInProject(abs); ok {
 		return name
 	}
 	return abs
 }
+
+// containsReal is contains for a path without symbolic links.
+func (pd *projectDir) containsReal(real string) bool {
+	rel, err := filepath.Rel(pd.realDir, real)
+	return err == nil && pd.contains(filepath.Join(pd.dir, rel))
+}
+
+// extendTo makes a path that tasks reach from their working directory part of
+// the project: for ../data/x.csv, all of ../data.
+func (pd *projectDir) extendTo(abs string) {
+	if pd.inPlace || pd.contains(abs) {
+		return
+	}
+	for !dirContains(filepath.Dir(abs), pd.dir) {
+		abs = filepath.Dir(abs)
+	}
+	pd.above = append(pd.above, abs)
+}
+
+// nameInProject returns the name of the input at abs, which tasks get in their
+// own directory, or false if that is not in the project or holds their working directory.
+func (pd *projectDir) nameInProject(abs string) (string, bool) {
+	return pd.rel(abs), pd.contains(abs) && !dirContains(abs, pd.dir)
+}
+
+// isTop reports whether a directory is that of the job file or above it. As an
+// input it stands for a whole project, less what git ignores.
+func (pd *projectDir) isTop(dir string) bool { return dirContains(dir, pd.jobDir()) }
+
+// newFinder returns a Finder for the job's programs that has scanned nothing yet.
+func (pd *projectDir) newFinder() *project.Finder {
+	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources()}
+	if pd.inPlace {
+		o.Dirs = append(o.Dirs, pd.base)
+	}
+	if pd.container == nil {
+		o.Path, _ = pd.o.Getenv("PATH")
+		o.Home, _ = pd.o.Getenv("HOME")
+	}
+	if pd.probe != nil {
+		return pd.probe.NewFinder(o)
+	}
+	return project.NewFinder(o)
+}
+
+// finderPath returns a path of the project as a Finder of newFinder sees it.
+func (pd *projectDir) finderPath(abs string) string {
+	if pd.probe != nil {
+		return pd.probe.View(abs)
+	}
+	return abs
+}
+
+// rel returns p relative to dir, for messages.
+func (pd *projectDir) rel(p string) string { return relOrAbs(pd.dir, p) }
 
 // isVolleyState reports whether a path is part of Volley's own state, which no
 // job may depend on. The outputs of earlier tasks are allowed.
@@ -128,7 +191,7 @@ func (pd *projectDir) mountSource(inImage string) (string, bool) {
 // inputName returns the name of the input at abs, or false if tasks cannot have
 // a file from there.
 func (pd *projectDir) inputName(abs string) (string, bool) {
-	name, ok := relWithin(pd.dir, abs)
+	name, ok := pd.nameInProject(abs)
 	if !ok && pd.inPlace {
 		if name, ok = relWithin(pd.base, abs); !ok { // ../src/m.py: used in place, watched under its absolute path
 			name, ok = outsideName(abs), true
@@ -137,12 +200,20 @@ func (pd *projectDir) inputName(abs string) (string, bool) {
 	return name, ok
 }
 
-// ignore returns the ignore rules, which are read on first use.
-func (pd *projectDir) ignore() *ignoreRules {
-	if pd.ignored == nil {
-		pd.ignored = newIgnoreRules(pd.dir, pd.jobFile, pd.o.Getenv)
+// isIgnored is ignoreRules.match, with the rules of the nearest directory that
+// holds both the path and dir. They are read on first use.
+func (pd *projectDir) isIgnored(abs string, directory, whole bool) bool {
+	if pd.inPlace && !pd.contains(abs) {
+		return false
 	}
-	return pd.ignored
+	top := environment.ProjectOf(pd.dir, abs)
+	if pd.ignored[top] == nil {
+		if pd.ignored == nil {
+			pd.ignored = map[string]*ignoreRules{}
+		}
+		pd.ignored[top] = newIgnoreRules(top, pd.jobFile, pd.o.Getenv)
+	}
+	return pd.ignored[top].match(abs, directory, whole)
 }
 
 // isOwnOutput reports whether this process writes its output to the file:
@@ -158,7 +229,9 @@ func (pd *projectDir) environmentOf(dir string) string {
 		if pd.environmentCache == nil {
 			pd.environmentCache = map[string]string{}
 		}
-		got = environment.Containing(pd.dir, dir)
+		if pd.contains(dir) {
+			got = environment.Containing(environment.ProjectOf(pd.dir, dir), dir)
+		}
 		pd.environmentCache[dir] = got
 	}
 	return got
@@ -174,7 +247,7 @@ func (pd *projectDir) linkTarget(link string) (string, bool) {
 	if !filepath.IsAbs(to) {
 		to = filepath.Join(filepath.Dir(link), to)
 	}
-	return filepath.Clean(to), dirContains(pd.dir, to)
+	return filepath.Clean(to), pd.contains(filepath.Clean(to))
 }
 
 // copiedBytes returns how many bytes of an item are sent to the nodes.
@@ -210,7 +283,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			return nil // reported by the walk that adds the directory
 		case filepath.Clean(p) == top:
 			return nil
-		case slices.Contains(skippedDirs, e.Name()), pd.isImage(p), pd.ignore().match(p, e.IsDir(), top == pd.dir):
+		case slices.Contains(skippedDirs, e.Name()), pd.isImage(p), pd.isIgnored(p, e.IsDir(), pd.isTop(top)):
 			if e.IsDir() {
 				return fs.SkipDir
 			}

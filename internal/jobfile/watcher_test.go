@@ -108,7 +108,7 @@ func TestCodeOutside(t *testing.T) {
 		"PYTHONPATH, passed":   {files: module, job: python + "\npassEnv: [PYTHONPATH]", want: modules},
 		"PYTHONPATH, in shell": {files: module, job: "run: PYTHONPATH=TOP/lib python3 t.py", want: modules},
 		"relative, in place":   {files: module, job: python + "\nenv: {PYTHONPATH: ../lib}\nworkdir: .", want: modules},
-		"relative":             {files: module, job: "run: PYTHONPATH=$PWD/../lib python3 t.py", want: "t.py", warning: "tasks do not have it"},
+		"relative":             {files: module, job: "run: PYTHONPATH=$PWD/../lib python3 t.py", want: "../lib/u.py, ../lib/v.py, t.py"},
 		"after cd":             {files: files{"lib/t.py": "", "lib/out.txt": ""}, job: "run: cd TOP/lib && python3 t.py out.txt", want: "../lib/t.py"},
 		"PATH":                 {files: files{"bin/tool*": "#!/bin/sh\n. $(dirname $0)/c.sh", "bin/c.sh": "", "bin/volley*": "", "bin/node*": ""}, job: "run: nice tool; volley; node; ls", want: "../bin/c.sh, ../bin/tool"},
 		"source":               {files: files{"c.sh": "f() { sh TOP/f.sh; }\ng() { npm i; }", "f.sh": "", "p/x": ""}, job: "run: . TOP/c.sh; f", want: "../c.sh, ../f.sh"},

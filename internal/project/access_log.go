@@ -3,6 +3,8 @@
 package project
 
 import (
+	"cmp"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -37,6 +39,7 @@ type AccessLog struct {
 	listed    map[string]bool   // directories read by a program such as grep
 	endings   map[string]bool   // see Endings
 	unwatched map[string]string // see Unwatched
+	metadata  map[string]string // see Found.Metadata
 
 	// Outputs.
 	written map[string]position // the first write
@@ -68,7 +71,7 @@ func newAccessLog(t *tree) *AccessLog {
 		tree:  t,
 		found: map[string]*Found{}, opened: map[string]*Found{}, used: map[string]position{}, dotenv: map[string]string{},
 		probable: map[string]string{}, databases: map[string]string{}, listedIn: map[string]string{}, inputPatterns: map[string]string{},
-		mentioned: map[string]string{}, listed: map[string]bool{}, endings: map[string]bool{}, unwatched: map[string]string{},
+		mentioned: map[string]string{}, listed: map[string]bool{}, endings: map[string]bool{}, unwatched: map[string]string{}, metadata: map[string]string{},
 		written: map[string]position{}, outputPatterns: map[string]bool{}, outputPaths: map[string]bool{}, filledDirs: map[string]bool{},
 		emptyDirs: map[string]string{}, tested: map[string]bool{}, made: map[string]bool{},
 		guards: map[string]tokenRange{}, createdIfMissing: map[string]bool{},
@@ -105,7 +108,7 @@ func (l *AccessLog) addIfExists(path, why string) {
 // opens, if they exist.
 func (l *AccessLog) addData(path, why string) {
 	inside := l.inside(path)
-	if !inside && !l.InPlace && !l.absolute || l.full() || slices.Contains(l.Dirs, path) || path == l.Base {
+	if !inside && !l.InPlace && !l.absolute || l.full() || l.isTop(path) || path == l.Base {
 		return
 	}
 	if _, pattern := patternOf(path); pattern {
@@ -194,7 +197,7 @@ func (l *AccessLog) addEmptyDir(path, why string) bool {
 		}
 		return true
 	}
-	if !l.inside(path) || slices.Contains(l.Dirs, path) || len(l.emptyDirs) >= maxNamed || !isDir(path) {
+	if !l.inside(path) || l.isTop(path) || len(l.emptyDirs) >= maxNamed || !isDir(path) {
 		return false
 	}
 	for part := range strings.SplitSeq(l.displayName(path), "/") {
@@ -202,7 +205,7 @@ func (l *AccessLog) addEmptyDir(path, why string) bool {
 			return false
 		}
 	}
-	if slices.ContainsFunc(l.Dirs, func(top string) bool { return environment.Containing(top, path) != "" }) {
+	if slices.ContainsFunc(l.Dirs, func(top string) bool { return environment.Containing(environment.ProjectOf(top, path), path) != "" }) {
 		return false
 	}
 	l.emptyDirs[path] = why
@@ -347,16 +350,60 @@ func (l *AccessLog) Files() []Found {
 	l.addCompanions(all)
 	l.addFoundUpwards(all)
 	l.keepLinks(all)
+	for path, why := range l.metadata {
+		if all[path] == nil && !l.InPlace && l.inside(path) && isFile(path) {
+			all[path] = &Found{Path: path, Why: why, Metadata: true}
+		}
+	}
 	for path, why := range l.emptyDirs {
 		if all[path] == nil && !l.shouldBeAbsent(path) {
 			all[path] = &Found{Path: path, Why: why, Dir: true, Empty: true}
 		}
 	}
+	l.addOutputLinks(all)
 	out := make([]Found, 0, len(all))
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		out = append(out, *all[path])
 	}
 	return out
+}
+
+// addOutputLinks adds to all the links out of the project through which programs
+// write, or may write: models -> /scratch/models.
+func (l *AccessLog) addOutputLinks(all map[string]*Found) {
+	if l.InPlace {
+		return
+	}
+	add := func(path string, written bool) {
+		link := l.linkOutAbove(path)
+		if link == "" {
+			return
+		}
+		if all[link] == nil {
+			all[link] = &Found{Path: link, Why: cmp.Or(l.emptyDirs[path], writtenInto), Dir: true, Empty: true}
+		}
+		all[link].LinksOut = true
+		all[link].Written = all[link].Written || written
+	}
+	for _, path := range slices.Sorted(maps.Keys(l.emptyDirs)) {
+		add(path, l.emptyDirs[path] == writtenInto || l.looksLikeOutput(path))
+	}
+	for _, paths := range []iter.Seq[string]{maps.Keys(l.written), maps.Keys(l.outputPaths), maps.Keys(l.outputPatterns), maps.Keys(l.filledDirs)} {
+		for path := range paths {
+			add(path, true)
+		}
+	}
+}
+
+// linkOutAbove returns the link to a directory outside the project that path is
+// or lies behind, or "".
+func (l *AccessLog) linkOutAbove(path string) (link string) {
+	for ; l.inside(path) && !l.isTop(path); path = filepath.Dir(path) {
+		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 && isDir(path) && !l.inside(l.realPath(path)) {
+			link = path
+		}
+	}
+	return link
 }
 
 // isEarlierOutput reports whether a file is the output of an earlier run: the
@@ -375,7 +422,7 @@ func (l *AccessLog) isEarlierOutput(path string) bool {
 // shouldBeAbsent reports whether tasks are better off without a directory:
 // programs create it or a parent, or test whether it exists.
 func (l *AccessLog) shouldBeAbsent(path string) bool {
-	for ; l.inside(path) && !slices.Contains(l.Dirs, path); path = filepath.Dir(path) {
+	for ; l.inside(path) && !l.isTop(path); path = filepath.Dir(path) {
 		if l.made[path] || l.tested[path] {
 			return true
 		}
@@ -448,7 +495,7 @@ func (l *AccessLog) addInferred(all map[string]*Found) {
 	for path, why := range l.probable {
 		// A checkpoint to resume from is read and written.
 		state := l.hiddenWrites && l.looksLikeOutput(path)
-		if !l.createdIfMissing[path] && !isBelow(l.Base, []string{path}) && !slices.Contains(l.Dirs, path) && (!state || l.InPlace) {
+		if !l.createdIfMissing[path] && !isBelow(l.Base, []string{path}) && !l.isTop(path) && (!state || l.InPlace) {
 			add(path, why, !state)
 		}
 	}
@@ -559,6 +606,13 @@ func (l *AccessLog) Role(path, dir string) Role {
 		}
 	}
 	return role
+}
+
+// Writes reports whether programs write a file in dir, by its name or because
+// they are given dir as the place for their results.
+func (l *AccessLog) Writes(path, dir string) bool {
+	role := l.Role(path, dir)
+	return role == Output || role == Unclear && l.opened[path] == nil && l.opened[dir] == nil && (l.outputPaths[dir] || l.filledDirs[dir])
 }
 
 // Produces reports whether the job file's own commands write a file before any

@@ -22,7 +22,8 @@
 //
 // Code outside the project is followed too, except into system directories and
 // installed packages. Tasks use it in place if its path does not depend on
-// their working directory.
+// their working directory. What does, such as ../data/x.csv, a [Probe] finds,
+// and it becomes part of the project.
 //
 // Tasks get a directory with all its files, or empty if programs write results
 // there, or not at all. With only some of its files, a program that lists it

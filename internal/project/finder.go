@@ -19,8 +19,13 @@ import (
 type Options struct {
 	// Dirs hold the project: nothing else belongs to it.
 	Dirs []string
+	// Above are files and directories in the parents of Base that belong to
+	// the project as well: see [Probe].
+	Above []string
 	// Base is the working directory of the tasks, as a path on this machine.
 	Base string
+	// SubmitDir is the directory of the job file. Default: the first of Dirs.
+	SubmitDir string
 	// Path and Home are PATH and HOME if the job does not set them.
 	Path, Home string
 	// InPlace says that the tasks run in Base itself, so that their outputs
@@ -29,6 +34,9 @@ type Options struct {
 	// Mounts are the paths that are mounted in the tasks' image. A path in one
 	// is also looked for after KEY=, as dd and Hydra take it.
 	Mounts []string
+
+	// rootLink is set by a Probe: a link to "/", with which Base begins.
+	rootLink string
 }
 
 // Finder scans commands, and the programs that they run, for the files that
@@ -37,7 +45,11 @@ type Finder struct {
 	*tree
 	// Log has the results.
 	Log *AccessLog
+	// FoundProgram says that a command names a script or an executable by a
+	// relative path, a module or a makefile, and that it exists.
+	FoundProgram bool
 
+	uv uvProjects
 	// words are those of the current command, givenOptions its options.
 	words, givenOptions []string
 	// environments are those that programs belong to, and editableDirs the
@@ -96,7 +108,15 @@ func (f *Finder) SetVariable(name, value string) {
 // AddEditableInstalls adds the editable installs of the environment dir, in the
 // project top, to Python's search path.
 func (f *Finder) AddEditableInstalls(top, dir string) {
-	inside, outside := environment.EditableDirs(top, dir)
+	if f.inside(dir) {
+		top = environment.ProjectOf(top, dir)
+	}
+	inside, outside := environment.EditableDirs(f.withoutRootLink(top), f.withoutRootLink(dir))
+	if top != f.withoutRootLink(top) {
+		for i := range inside {
+			inside[i] = f.rootLink + inside[i]
+		}
+	}
 	f.editableDirs = slices.Concat(f.editableDirs, inside, outside)
 	for _, dir := range outside {
 		f.searchOutside(dir, true)
@@ -210,6 +230,10 @@ func (f *Finder) scanCommand(words []string, cwd string, env map[string]string, 
 			for _, name := range launchers[base] {
 				f.Log.addIfExists(filepath.Join(cwd, name), "read by "+base)
 			}
+			if base == "uv" {
+				f.scanUvCommand(words[i+1:], cwd, env)
+				paths = slices.Concat(paths, f.uv.editableDirs)
+			}
 		case i == 0 && slices.Contains(builders, base):
 			f.Log.addDirectory(cwd, "built by "+base)
 			return
@@ -275,6 +299,9 @@ func (f *Finder) scanArgument(words []string, i int, cwd string, paths []string,
 		}
 	}
 	info, err := os.Stat(path)
+	if _, written := f.Log.written[path]; !written && !filepath.IsAbs(w) && !isOutputOption(option) && isFile(path) {
+		f.FoundProgram = f.FoundProgram || i == 0 || isCode(path) || extensionOf(path) == "" && scriptLanguage(path) != ""
+	}
 	switch {
 	case err != nil:
 		f.Log.mention(w, cwd, "named by the command")
@@ -409,6 +436,9 @@ func (f *Finder) addEnvironmentOf(file, why string, active bool) bool {
 	if f.inside(file) {
 		dir = ""
 		for _, top := range f.Dirs {
+			if !f.InPlace {
+				top = environment.ProjectOf(top, file)
+			}
 			if around := environment.Containing(top, filepath.Dir(file)); dir == "" && around != top {
 				dir = around
 			}
@@ -562,6 +592,7 @@ func (f *Finder) scanMake(words []string, cwd string, env map[string]string) {
 	}
 	for _, n := range []string{name, "GNUmakefile", "makefile", "Makefile"} {
 		if path := filepath.Join(cwd, n); n != "" && f.inside(path) && isFile(path) {
+			f.FoundProgram = true
 			f.Log.addSource(path, "read by make")
 			f.scanMakefile(path, cwd, env)
 			return

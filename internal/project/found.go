@@ -13,6 +13,9 @@ type Found struct {
 	// Empty is a directory that must exist because results are written there.
 	// Its contents are not needed.
 	Empty bool
+	// LinksOut is a link to a directory outside the project. Written says that
+	// programs are seen to write there; otherwise they name a path in it.
+	LinksOut, Written bool
 	// Outside is a module or file outside the project.
 	Outside bool
 	// Absolute says that programs use its absolute path, so that tasks read it
@@ -23,6 +26,9 @@ type Found struct {
 	Inferred bool
 	// Linked is a file of the project that tasks need as a link, not as a copy.
 	Linked bool
+	// Metadata is the README or licence of a package. Its build needs the file,
+	// and no result depends on the content.
+	Metadata bool
 	// Private is a file of secrets, which must not be stored.
 	Private bool
 	// Environment is a directory of installed packages. Active says that only

@@ -147,7 +147,7 @@ func scanSource(f *Finder, src []byte, path, kind, cwd string) {
 		text = angleHeader.ReplaceAllString(text, `$1"$2"`)
 	}
 	if slices.Contains(l.extensions, ".js") { // package.json tells modules from scripts
-		for dir := filepath.Dir(path); f.inside(dir); dir = filepath.Dir(dir) {
+		for _, dir := range f.upToTop(filepath.Dir(path)) {
 			f.Log.addIfExists(filepath.Join(dir, "package.json"), "read by node")
 		}
 	}

@@ -125,7 +125,7 @@ func (c *pyCallScanner) scanFindRoot(open int) {
 		}
 	}
 	why := "looked for by " + c.displayName(c.file.path)
-	for dir := filepath.Dir(c.file.path); c.inside(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for _, dir := range c.upToTop(filepath.Dir(c.file.path)) {
 		for _, name := range markers {
 			if name != ".git" {
 				c.Log.addIfExists(filepath.Join(dir, name), why)
@@ -140,7 +140,7 @@ func (c *pyCallScanner) scanFindRoot(open int) {
 // searchAbove adds all parent directories of a source in the project to
 // sys.path, because the program computes one of them.
 func (c *pyCallScanner) searchAbove() {
-	for dir := filepath.Dir(c.file.path); c.inside(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for _, dir := range c.upToTop(filepath.Dir(c.file.path)) {
 		c.addSearchDir(dir, false)
 	}
 }
@@ -428,7 +428,7 @@ func (c *pyCallScanner) scanHydra(name string, args []pyRange, why string) {
 	}
 	for _, text := range dirs {
 		dir, _ := c.resolve(text, filepath.Dir(c.file.path))
-		if dir == c.Base || slices.Contains(c.Dirs, dir) {
+		if dir == c.Base || c.isTop(dir) {
 			c.addNamedSettings(dir, strings.Join(slices.Concat(names, c.words), " "), why)
 			continue
 		}

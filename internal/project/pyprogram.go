@@ -96,6 +96,7 @@ func (p *pyProgram) runModule(name, why string) {
 	if main := p.filesOfModule(name + ".__main__"); len(files) > 0 && filepath.Base(files[len(files)-1]) == "__init__.py" || len(main) > 0 {
 		files = main
 	}
+	p.FoundProgram = p.FoundProgram || len(files) > 0
 	for _, file := range files {
 		p.Log.addSource(file, why)
 		p.scanModule(file)

@@ -3,6 +3,7 @@
 package project
 
 import (
+	"cmp"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -45,7 +46,7 @@ func scanShell(f *Finder, text, cwd, path, why string, env map[string]string) {
 	}
 	r := &shellScanner{Finder: f, cwd: cwd, path: path, why: why, vars: map[string]string{"PWD": cwd}, isOutside: path != "" && !f.inside(path), functions: map[string]*syntax.Stmt{}}
 	if len(f.Dirs) > 0 {
-		r.vars["VOLLEY_SUBMIT_DIR"] = f.Dirs[0]
+		r.vars["VOLLEY_SUBMIT_DIR"] = cmp.Or(f.SubmitDir, f.Dirs[0])
 	}
 	if f.Path != "" {
 		r.vars["PATH"] = f.Path
@@ -440,6 +441,7 @@ func (sh *shellScanner) scanCall(c *syntax.CallExpr) {
 		if src == nil {
 			return
 		}
+		sh.FoundProgram = sh.FoundProgram || !filepath.IsAbs(sh.expandHome(words[1]))
 		if sh.addEnvironmentOf(path, "sourced by "+sh.scriptName(), false) && !sh.inside(path) { // activate
 			sh.vars["PATH"] = filepath.Dir(path) + string(filepath.ListSeparator) + sh.vars["PATH"]
 			return

@@ -36,14 +36,54 @@ type dirList struct {
 }
 
 func (t *tree) inside(path string) bool {
-	return slices.ContainsFunc(t.Dirs, func(d string) bool { return path == d || strings.HasPrefix(path, strings.TrimSuffix(d, "/")+"/") })
+	return isBelow(path, t.Above) || slices.ContainsFunc(t.Dirs, func(d string) bool { return path == d || strings.HasPrefix(path, strings.TrimSuffix(d, "/")+"/") })
+}
+
+// isTop reports whether a directory is the project's own, or one of the parents
+// in which it has files. Programs name these without needing all that is in them.
+func (t *tree) isTop(dir string) bool {
+	return slices.Contains(t.Dirs, dir) ||
+		isBelow(t.Base, []string{dir}) && slices.ContainsFunc(t.Above, func(entry string) bool { return isBelow(dir, []string{filepath.Dir(entry)}) })
+}
+
+// upToTop returns dir and its parents as far as they may be the top of the
+// project, for programs that search upwards.
+func (t *tree) upToTop(dir string) []string {
+	var dirs []string
+	for ; t.inside(dir) && !t.isTop(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		dirs = append(dirs, dir)
+	}
+	for _, top := range append([]string{dir}, t.parents(dir)...) {
+		if t.inside(top) || t.isTop(top) {
+			dirs = append(dirs, top)
+		}
+	}
+	return dirs
+}
+
+// parents is Parents for a path that may begin with the link of a Probe.
+func (t *tree) parents(dir string) []string {
+	plain := t.withoutRootLink(dir)
+	list := Parents(plain, t.Home)
+	for i := range list {
+		list[i] = strings.TrimSuffix(dir, plain) + list[i]
+	}
+	return list
+}
+
+// withoutRootLink returns the usual path for one that a Probe has found.
+func (t *tree) withoutRootLink(path string) string {
+	if rest, ok := strings.CutPrefix(path, t.rootLink); ok && t.rootLink != "" {
+		return cmp.Or(rest, "/")
+	}
+	return path
 }
 
 // realPath resolves symbolic links. A result inside the project is expressed
 // below Dirs as they were given.
 func (t *tree) realPath(path string) string {
 	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
+	if err != nil || real == t.withoutRootLink(path) && t.rootLink != "" {
 		return path
 	}
 	for _, d := range t.Dirs {
@@ -66,6 +106,9 @@ func (t *tree) displayName(path string) string {
 			return rel
 		}
 	}
+	if rel, err := filepath.Rel(t.Base, path); err == nil && isBelow(path, t.Above) {
+		return rel
+	}
 	return path
 }
 
@@ -74,7 +117,7 @@ func (t *tree) displayName(path string) string {
 func (t *tree) looksLikeOutput(path string) bool {
 	name := t.displayName(path)
 	switch {
-	case path == t.Base || slices.Contains(t.Dirs, path):
+	case path == t.Base || t.isTop(path):
 		return false
 	case !t.inside(path): // only the base name: everything may be below /tmp
 		name = filepath.Base(path)
@@ -182,7 +225,11 @@ func (t *tree) collapseToDirs(files []string) []string {
 	}
 	common := map[string]string{} // by the first name
 	for _, file := range files {
-		first, _, below := strings.Cut(t.displayName(file), "/")
+		name := t.displayName(file)
+		for strings.HasPrefix(name, "../") {
+			name = name[len("../"):]
+		}
+		first, _, below := strings.Cut(name, "/")
 		if !below {
 			first = "."
 		}
@@ -275,7 +322,7 @@ func (t *tree) isSearched(path string) (searched, absolute bool) {
 // follows reports whether code at path is scanned.
 func (t *tree) follows(path string) bool {
 	searched, _ := t.isSearched(path)
-	return searched || t.inside(path)
+	return searched || t.inside(path) || t.isTop(path)
 }
 
 // searchPath splits a list of directories such as PYTHONPATH, and follows code

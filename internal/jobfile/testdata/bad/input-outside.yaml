@@ -1,2 +1,2 @@
 command: [/bin/true]
-inputs: [../jobfile.go, /etc/passwd]
+inputs: [/etc/passwd]

@@ -1,1 +1,0 @@
-command: [cat, ../good/train.py]
