@@ -91,7 +91,7 @@ func (j *job) run(t *testing.T, index int, params map[string]string) outcome {
 		}
 	}
 	pairs := make([]string, 0, 2*len(params))
-	env := append(os.Environ(), fmt.Sprintf("VOLLEY_INDEX=%d", index))
+	env := append(os.Environ(), fmt.Sprintf("VOLLEY_INDEX=%d", index), fmt.Sprintf("SLURM_ARRAY_TASK_ID=%d", index))
 	for name, value := range params {
 		pairs = append(pairs, "{"+name+"}", value)
 	}
