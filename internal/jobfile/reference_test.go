@@ -78,7 +78,7 @@ func TestReferenceExamples(t *testing.T) {
 					"sampler": ", params: {lr: [1], depth: [2]}", "points": ", sampler: sobol, params: {lr: {float: [0, 1]}}",
 					"seed": ", sampler: lhs, points: 3, params: {lr: {float: [0, 1]}}", "exclude": ", params: {lr: [0.1], depth: [8, 9]}", "file": ", sampler: file",
 					"format": ", sampler: file, file: p", "delimiter": ", sampler: file, file: p", "encoding": ", sampler: file, file: p",
-					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p",
+					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p", "sheet": ", sampler: file, file: p",
 				}[r.key]
 				src = fmt.Sprintf("%ssweep: {%s%s}\n", prog, r.example, more)
 			case "sweep.params.NAME":
