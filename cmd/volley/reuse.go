@@ -23,6 +23,12 @@ const maxPlanHints = 3
 // printPlanHints says what the coordinator was in doubt about.
 func printPlanHints(w io.Writer, l *jobfile.Loaded, p *volleyv1.PlanJobResponse) {
 	hints := p.GetHints()
+	for _, path := range l.Watched { // a configuration may be shared with other jobs, and name their outputs
+		isReason := slices.ContainsFunc(p.GetReasons(), func(reason string) bool { return strings.HasPrefix(reason, path.Name+" ") })
+		if len(hints) == 0 && isReason && strings.HasPrefix(path.Why, "named in ") {
+			hints = append(hints, fmt.Sprintf("%s is %s; if tasks do not read it, add `reuse: {ignore: [%[1]q]}`", path.Name, path.Why))
+		}
+	}
 	for _, hint := range hints[:min(len(hints), maxPlanHints)] {
 		fmt.Fprintln(w, render.Clean(hint))
 	}

@@ -158,6 +158,7 @@ func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, ou
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, who, now.spec.GetName())
 		now.facts = newJobFacts(st, who, now.spec)
+		var facts []*reuse.Job
 		for _, id := range comparableJobs(st, who, now.spec.GetName()) {
 			j := st.Job(id)
 			e := &earlierJob{
@@ -168,8 +169,9 @@ func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, ou
 			if now.set != nil && j.Terminal() {
 				e.summary = j.Proto()
 			}
-			jobs = append(jobs, e)
+			jobs, facts = append(jobs, e), append(facts, e.facts)
 		}
+		addDependents(st, who, facts)
 	}); err != nil || len(jobs) == 0 {
 		return nil, err
 	}

@@ -65,6 +65,24 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	return facts
 }
 
+// maxDependents bounds the dependents that one comparison looks at.
+const maxDependents = 256
+
+// addDependents gives jobs their dependents, as long as there is room. The newest come first.
+func addDependents(st *state.State, who caller, jobs []*reuse.Job) {
+	room := maxDependents
+	for _, facts := range jobs {
+		seen := map[uint64]bool{}
+		for open := slices.Clone(st.Job(facts.ID).Dependents()); len(open) > 0 && room > 0; room-- {
+			j := st.Job(open[len(open)-1])
+			if open = open[:len(open)-1]; j != nil && !seen[j.ID] && who.owns(j) {
+				seen[j.ID], open = true, append(open, j.Dependents()...)
+				facts.Dependents = append(facts.Dependents, factsOf(st, j))
+			}
+		}
+	}
+}
+
 // timesOf returns when a job started and stopped, or reuse.Never.
 func timesOf(j *state.Job) (started, stopped int64) {
 	if stopped = reuse.Never; j.Terminal() {
@@ -121,6 +139,7 @@ func completeProvenance(ctx context.Context, eng Engine, spec *volleyv1.JobSpec)
 				earlier = append(earlier, factsOf(st, j))
 			}
 		}
+		addDependents(st, who, earlier)
 	}); err != nil {
 		return err
 	}

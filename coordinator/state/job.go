@@ -335,6 +335,9 @@ func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
 // Depends lists the dependencies with their ids resolved.
 func (j *Job) Depends() []*journalv1.Depend { return j.depends }
 
+// Dependents lists the jobs that depend on this one, ascending. Some may have been purged. It must not be written to.
+func (j *Job) Dependents() []uint64 { return j.dependents }
+
 // Satisfied reports whether the n-th dependency is satisfied. That does not change when the
 // dependency is rerun.
 func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }

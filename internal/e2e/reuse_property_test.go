@@ -17,6 +17,9 @@ var reuseSeeds = flag.Int("reuse-seeds", 1, "sequences of random edits in TestRe
 
 var pipelineSteps = []string{"train", "evaluate", "report"}
 
+// sharedPaths begins the configuration of train, which also names what a later step writes.
+const sharedPaths = "corpus: TOP/corpus\ntables: TOP/tables\n"
+
 // pipeline is a project of three jobs, with data and models outside it. Every task prints all that it has read.
 type pipeline struct {
 	folder
@@ -36,16 +39,17 @@ echo "$code $(cat words.txt "$corpus"/* "$2") $(grep rate config.yaml)" | tee "$
 `,
 		"project/lib.sh":      "code=0\n",
 		"project/words.txt":   "0",
-		"project/config.yaml": "corpus: TOP/corpus\nrate: 0\n",
+		"project/config.yaml": sharedPaths + "rate: 0\n",
 		"project/evaluate.sh": "code=0\n. ./score.sh\n",
 		"project/score.sh":    "echo evaluate-$1 >> TOP/ran\necho \"$code $(cat \"$2\" \"$TESTS\"/*)\" | tee \"$3\"\n",
-		"project/report.sh":   "echo report >> TOP/ran\ncat title.txt \"$1\"/*\ndate > report.log\n",
+		"project/report.sh":   "echo report >> TOP/ran\ncat title.txt \"$1\"/*\ndate > report.log\necho $$ > \"$2\"/1\n",
 		"project/title.txt":   "0",
-		"project/report.yaml": "command: [sh, report.sh, TOP/scores]\nworkdir: .\ndependsOn: [{job: evaluate}]\n",
+		"project/report.yaml": "command: [sh, report.sh, TOP/scores, TOP/tables]\nworkdir: .\ndependsOn: [{job: evaluate}]\n",
 		"corpus/a":            "0",
 		"tests/a":             "0",
 		"models/.keep":        "",
 		"scores/.keep":        "",
+		"tables/.keep":        "",
 	} {
 		p.put(name, text)
 	}
@@ -162,7 +166,7 @@ var pipelineEdits = []struct {
 		return p.tasksFrom("train", 1)
 	}},
 	{"configuration", func(p *pipeline, n int) []string {
-		p.put("project/config.yaml", fmt.Sprintf("corpus: TOP/corpus\nrate: %d\n", n))
+		p.put("project/config.yaml", fmt.Sprintf("%srate: %d\n", sharedPaths, n))
 		return p.tasksFrom("train", -1)
 	}},
 	{"one more point", func(p *pipeline, _ int) []string {

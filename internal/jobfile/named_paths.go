@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/project"
+	"github.com/volley-batch/volley/internal/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -32,6 +33,7 @@ type namedPath struct {
 type pathNamer struct {
 	*projectDir
 	spec  *volleyv1.JobSpec
+	items map[string]*inputItem // the inputs
 	paths map[string]*namedPath // by absolute path
 	// fileNames has the last elements of the inputs' paths, and whether any text has them.
 	fileNames map[string]bool
@@ -218,6 +220,9 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	}
 	why := "named in " + pn.nameOf(abs)
 	text := string(src)
+	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(text) {
+		return // another job file, which came with the folder
+	}
 	pn.noteFileNames(text)
 	for line := range strings.Lines(text) {
 		if (!isSettings || !pn.inPlace) && !mayHaveAbsolutePath(line) {
@@ -228,6 +233,9 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		}
 	}
 }
+
+// jobFileKey matches a key that every job file has.
+var jobFileKey = lazyregexp.New(`(?m)^(command|run):`)
 
 // noteFileNames notes which inputs a text calls by their names.
 func (pn *pathNamer) noteFileNames(text string) {
@@ -270,7 +278,7 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 	}
 	abs := filepath.Clean(text)
 	switch {
-	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, strings.HasPrefix(abs, "/*"):
+	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
 	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(abs)):
 	default:
 		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}

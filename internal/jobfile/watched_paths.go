@@ -45,7 +45,7 @@ type pathWatcher struct {
 
 // watchPaths fills spec.Provenance after the inputs were hashed, and returns what it watches beside them.
 func watchPaths(ctx context.Context, programs *programInputs, root *node, size uint64, cache *digestCache) ([]WatchedPath, error) {
-	namer := &pathNamer{projectDir: programs.projectDir, spec: programs.spec, paths: map[string]*namedPath{}, fileNames: map[string]bool{}}
+	namer := &pathNamer{projectDir: programs.projectDir, spec: programs.spec, items: programs.inputs.items, paths: map[string]*namedPath{}, fileNames: map[string]bool{}}
 	w := &pathWatcher{pathNamer: namer, programs: programs, cache: cache, root: root, out: programs.spec.GetProvenance()}
 	w.addUserLists()
 	for _, table := range []*node{root.get("map").get("over"), root.get("sweep").get("file")} {
@@ -53,7 +53,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 			w.tables = append(w.tables, w.absolutePath(table.text))
 		}
 	}
-	items := programs.inputs.items
+	items := w.items
 	for abs := range items {
 		w.fileNames[filepath.Base(abs)] = false
 	}

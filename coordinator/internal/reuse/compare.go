@@ -197,6 +197,7 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 		if isOwnWriting && h.state == is && j == c.earlier[0] {
 			v.Hints = append(v.Hints, watchHint(is, fmt.Sprintf("changed while job %d ran, and counts as its output", j.ID)))
 		}
+		isOwnWriting = isOwnWriting || !is.GetAlwaysInput() && anyDependentHasWritten(c.earlier, h.state)
 		h.next, h.nextIsCurrent = h.state, h.stateIsCurrent
 		h.stateIsCurrent = isOwnWriting && h.stateIsCurrent || bytes.Equal(was.GetDigest(), is.GetDigest())
 	}
@@ -224,7 +225,7 @@ func (c *comparer) isUnchangedByTime(j *Job, is *volleyv1.WatchedPath, v *Verdic
 	switch {
 	case at <= j.Created, j.Started != Never && (at <= j.earliestStart() || j.dependencyMayHaveWritten(is.GetPath(), at)):
 		return true
-	case is.GetMayWrite() && anyMayHaveWritten(c.earlier, is):
+	case is.GetMayWrite() && anyMayHaveWritten(c.earlier, is), !is.GetAlwaysInput() && anyDependentHasWritten(c.earlier, is):
 		return true
 	case j.mayHaveWritten(is.GetPath(), at) && !is.GetAlwaysInput():
 		v.Hints = append(v.Hints, ignoreHint(is, j.ID))

@@ -28,6 +28,9 @@ type Job struct {
 	// HasResults: a task has succeeded. Reuses: some results are those of earlier jobs.
 	HasResults, Reuses bool
 	Dependencies       []Dependency
+	// Dependents are the jobs that depend on it, directly or not. What they write came after its results,
+	// and is no more its input than what it writes itself.
+	Dependents []*Job
 
 	// recordedPaths sets these.
 	paths  map[string]*volleyv1.WatchedPath
@@ -75,6 +78,24 @@ func (j *Job) mayHaveWritten(path string, at int64) bool {
 		start -= fileClockTickMS
 	}
 	return start < at && at <= j.Stopped && !j.dependencyMayHaveWritten(path, at)
+}
+
+// hasMade reports whether a path had no files at the job's submit, and got its oldest while the job ran.
+func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
+	return len(w.GetDigest()) > 0 && j.mayHaveWritten(w.GetPath(), w.GetCreatedAt()) && len(j.recordedPaths()[w.GetPath()].GetDigest()) == 0
+}
+
+// dependentHasMade is hasMade for the job's dependents that name the path.
+func (j *Job) dependentHasMade(w *volleyv1.WatchedPath) bool {
+	return slices.ContainsFunc(j.Dependents, func(d *Job) bool { return d.hasMade(w) && d.recordedPaths()[w.GetPath()] != nil })
+}
+
+// dependentHasWritten reports whether the last change of a path was while a dependent ran whose output it is.
+func (j *Job) dependentHasWritten(w *volleyv1.WatchedPath) bool {
+	return slices.ContainsFunc(j.Dependents, func(d *Job) bool {
+		return d.mayHaveWritten(w.GetPath(), w.GetChangedAt()) &&
+			(d.hasMade(w) || d.recordedPaths()[w.GetPath()].GetMayWrite() || slices.Contains(d.Spec.GetProvenance().GetOutputs(), w.GetPath()))
+	})
 }
 
 // dependencyMayHaveWritten reports whether a dependency that names a path, or works in it, was running at that time.

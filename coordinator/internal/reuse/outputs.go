@@ -10,7 +10,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// FindOutputs returns the watched paths of a new job that earlier jobs have made. earlier are those of
+// FindOutputs returns the watched paths of a new job that earlier jobs or their dependents have made. earlier are those of
 // its name and project, the newest first.
 func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 	known := map[*Job]map[string]bool{} // the outputs that a job knew of
@@ -19,9 +19,7 @@ func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 			continue
 		}
 		path, exists := w.GetPath(), len(w.GetDigest()) > 0
-		isOutput := exists && slices.ContainsFunc(earlier, func(j *Job) bool {
-			return j.mayHaveWritten(path, w.GetCreatedAt()) && len(j.recordedPaths()[path].GetDigest()) == 0
-		})
+		isOutput := slices.ContainsFunc(earlier, func(j *Job) bool { return j.hasMade(w) || j.dependentHasMade(w) })
 		if i := slices.IndexFunc(earlier, func(j *Job) bool {
 			return len(j.recordedPaths()[path].GetDigest()) > 0 && j.Spec.GetProvenance() != nil
 		}); i >= 0 {
@@ -31,7 +29,8 @@ func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 				known[last] = setOf(last.Spec.GetProvenance().GetOutputs())
 			}
 			// What one run has made, such as a download, is an input of the next that leaves it as it is.
-			leftAsItWas := exists && last.Succeeded && !last.Reuses && len(w.GetTasks()) == 0 && !isNewsTo(last, w) && !anyMayHaveWritten(earlier[:i+1], w)
+			leftAsItWas := exists && last.Succeeded && !last.Reuses && len(w.GetTasks()) == 0 && !isNewsTo(last, w) &&
+				!anyMayHaveWritten(earlier[:i+1], w) && !anyDependentHasWritten(earlier, w)
 			isOutput = isOutput && w.GetCreatedAt() > last.Stopped || known[last][path] && !leftAsItWas
 		}
 		if isOutput {
@@ -60,7 +59,7 @@ func OutputHints(now *Job, earlier []*Job) (hints []string) {
 				hints = append(hints, path+", which this job has written, is gone: --fresh runs the job again")
 			}
 			gone = true
-		case !changed && !anyMayHaveWritten(earlier, w) && isNewsTo(earlier[0], w):
+		case !changed && !anyMayHaveWritten(earlier, w) && !anyDependentHasWritten(earlier, w) && isNewsTo(earlier[0], w):
 			hints, changed = append(hints, watchHint(w, "was made by this job, and its change since then runs no task again")), true
 		}
 	}
@@ -74,6 +73,10 @@ func isNewsTo(j *Job, w *volleyv1.WatchedPath) bool {
 
 func anyMayHaveWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {
 	return slices.ContainsFunc(jobs, func(j *Job) bool { return j.mayHaveWritten(w.GetPath(), w.GetChangedAt()) })
+}
+
+func anyDependentHasWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {
+	return slices.ContainsFunc(jobs, func(j *Job) bool { return j.dependentHasWritten(w) })
 }
 
 func watchHint(w *volleyv1.WatchedPath, what string) string {
