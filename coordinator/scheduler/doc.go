@@ -75,7 +75,8 @@
 // older job waits for room, later ones are not topped up on workers which the
 // older one could use, so that their slots come free; and one worker is kept
 // for the first class that found no room on the same nodes (reservers), so that a task which needs a whole
-// node is not passed over for ever by small ones that fit into the gaps.
+// node is not passed over for ever by small ones that fit into the gaps. Later tasks
+// get what it will not need there: all CPUs, if the tasks that hold its GPUs or memory will leave enough.
 //
 // # Several owners
 //
@@ -128,7 +129,7 @@
 // a tier above 0, and those whose owner has long had less than half of an equal part of a pool that
 // reclaims (poolUse). For each task, or for all nodes of a multi-node job, a victimSearch finds the
 // worker on which the lowest tier, and of that the least unsaved work, makes room, within the
-// preemptionBounds. For a job at a quota, quotaHolders first chooses victims that hold it. Room that stops
+// preemptionBounds. A long grace counts against a victim, see stopOrder. For a job at a quota, quotaHolders first chooses victims that hold it. Room that stops
 // under way will free counts first, and tasks that have not started are only taken back. The search is
 // greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks
 // it settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).

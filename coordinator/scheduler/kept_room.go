@@ -106,7 +106,7 @@ func (g keptRoomGranter) repair(w *state.Worker) {
 
 // roomBefore returns the room that a worker will have for k, after the rooms that were kept earlier.
 func roomBefore(s *state.State, k state.KeptRoom) state.Room {
-	room := roomAfterStops(s, s.Worker(k.Worker))
+	room := roomAfterStops(s, s.Worker(k.Worker), true)
 	for _, o := range s.Preemptions().KeptOn(k.Worker) {
 		if o.Job == k.Job {
 			break

@@ -77,7 +77,7 @@ func TestKeptWorkerLendsSpareRoom(t *testing.T) {
 			want             []uint64
 		}{
 			"GPUs":            {gpus(1, nil), cpus2(16), []uint64{4, 3}},
-			"the last CPU":    {gpus(1, nil), cpus2(1), []uint64{4, 59}},
+			"the last CPU":    {gpus(1, nil), cpus2(1), []uint64{4, 60}},
 			"memory":          {memory(12), cpus2(16), []uint64{1, 3}},
 			"the same memory": {memory(12), memory(1), []uint64{1, 0}},
 		} {

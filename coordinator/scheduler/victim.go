@@ -26,8 +26,7 @@ const (
 type victim struct {
 	kind  victimKind
 	lease *state.Lease
-	// tier is that of its job's queue.
-	tier int32
+	stopOrder
 	// index is that of a runningTask, and tells the unstartedTasks of a lease apart.
 	index uint64
 	// slots of the lease that come free, and the tasks that run in them.
@@ -38,11 +37,35 @@ type victim struct {
 	totalLostMS int64
 }
 
-// compareVictims sorts those of the lowest tier first, then those that lose least, then the youngest. A victim
-// of a middle tier would go on to preempt the lowest, and both would lose work.
+const (
+	// usualGraceMS is the default of JobSpec.grace_ms. No victim is preferred for having less.
+	usualGraceMS = 30_000
+	// longGraceMS is the grace beyond which a waiting job takes any other room first.
+	longGraceMS = 5 * 60_000
+)
+
+// stopOrder is what decides between victims before their unsaved work does.
+type stopOrder struct {
+	// tier is that of the job's queue.
+	tier int32
+	// extraGraceMS is how much longer than usual the room may take to come free.
+	extraGraceMS int64
+}
+
+func extraGraceOf(j *state.Job) int64 { return max(j.Spec.GetGraceMs()-usualGraceMS, 0) }
+
+func (o stopOrder) hasLongGrace() bool { return o.extraGraceMS > longGraceMS-usualGraceMS }
+
+// compare sorts those with a long grace last, and otherwise the lowest tier first: a victim of a middle tier
+// would go on to preempt the lowest, and both would lose work. Within a tier the shorter grace goes first.
+func (o stopOrder) compare(other stopOrder) int {
+	return cmp.Or(cmp.Compare(b2i(o.hasLongGrace()), b2i(other.hasLongGrace())), cmp.Compare(o.tier, other.tier), cmp.Compare(o.extraGraceMS, other.extraGraceMS))
+}
+
+// compareVictims sorts by stopOrder, then those that lose least first, then the youngest.
 func compareVictims(a, b victim) int {
 	return cmp.Or(
-		cmp.Compare(a.tier, b.tier), cmp.Compare(a.totalLostMS, b.totalLostMS),
+		a.compare(b.stopOrder), cmp.Compare(a.totalLostMS, b.totalLostMS),
 		cmp.Compare(a.kind, b.kind), cmp.Compare(b.lease.ID, a.lease.ID), cmp.Compare(b.index, a.index),
 	)
 }
@@ -61,15 +84,28 @@ func stayingSlots(s *state.State, l *state.Lease) (slots, running uint64) {
 	return min(l.Charged(), tasks), running
 }
 
-// roomAfterStops returns the room that a worker has when the stops under way are over.
-func roomAfterStops(s *state.State, w *state.Worker) state.Room {
+// roomAfterStops returns the room that a worker has when the stops under way are over. Without
+// withLongGrace, tasks that have a long grace count as staying.
+func roomAfterStops(s *state.State, w *state.Worker, withLongGrace bool) state.Room {
 	room := w.Room()
 	for _, id := range w.Leases() {
 		l := s.Lease(id)
 		slots, _ := stayingSlots(s, l)
+		if !withLongGrace && isStoppingSlowly(s, l) {
+			continue
+		}
 		addRoom(&room, slotRelease{lease: l, slots: l.Charged() - slots})
 	}
 	return room
+}
+
+// isStoppingSlowly reports whether tasks of a lease were told to stop, and have a long grace.
+func isStoppingSlowly(s *state.State, l *state.Lease) bool {
+	if !(stopOrder{extraGraceMS: extraGraceOf(s.Job(l.Job))}).hasLongGrace() {
+		return false
+	}
+	slots, _ := stayingSlots(s, l)
+	return slots < l.Charged()
 }
 
 // takeRoom takes what count tasks of a job need, or the nodes of a multi-node job that have the numbers.

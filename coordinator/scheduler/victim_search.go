@@ -61,8 +61,8 @@ type roomOffer struct {
 	worker  *state.Worker
 	victims []victim
 	lostMS  int64
-	// tier is the highest of the victims.
-	tier int32
+	// stopOrder has the highest tier of the victims, and the longest grace that the room waits for.
+	stopOrder
 }
 
 func (o *roomOffer) add(victims ...victim) {
@@ -70,14 +70,16 @@ func (o *roomOffer) add(victims ...victim) {
 		if len(o.victims) == 0 || v.tier > o.tier {
 			o.tier = v.tier
 		}
+		o.extraGraceMS = max(o.extraGraceMS, v.extraGraceMS)
 		o.victims, o.lostMS = append(o.victims, v), o.lostMS+v.totalLostMS
 	}
 }
 
-// compareOffers sorts those without victims first, and the others like compareVictims.
+// compareOffers sorts like compareVictims, and those without victims first unless they wait for a long grace.
 func compareOffers(a, b roomOffer) int {
 	return cmp.Or(
-		cmp.Compare(min(len(a.victims), 1), min(len(b.victims), 1)), cmp.Compare(a.tier, b.tier), cmp.Compare(a.lostMS, b.lostMS),
+		cmp.Compare(b2i(a.hasLongGrace()), b2i(b.hasLongGrace())),
+		cmp.Compare(min(len(a.victims), 1), min(len(b.victims), 1)), a.compare(b.stopOrder), cmp.Compare(a.lostMS, b.lostMS),
 		cmp.Compare(len(a.victims), len(b.victims)), cmp.Compare(a.worker.Num, b.worker.Num),
 	)
 }
@@ -237,7 +239,7 @@ func (vs *victimSearch) spareUnneeded() {
 		}
 		needed := slices.ContainsFunc(parts, func(part victim) bool {
 			nodes := vs.nodes[part.lease.Worker]
-			room, ok := vs.roomOn(vs.s.Worker(part.lease.Worker))
+			room, ok := vs.roomOn(vs.s.Worker(part.lease.Worker), v.hasLongGrace())
 			return len(nodes) > 0 && (!ok || !vs.fits(room, nodes))
 		})
 		if vs.charge(v, -1); !needed && vs.reserve.shortfall(vs.s, vs.job, vs.netCPUsTaken()) == 0 && vs.freesEnoughQuota() {
@@ -272,9 +274,9 @@ func (vs *victimSearch) partsOf(v victim) []victim {
 }
 
 // roomOn returns the room of a worker after the stops under way and those of the proposal, less what is
-// kept for jobs. false: not even that fits.
-func (vs *victimSearch) roomOn(w *state.Worker) (state.Room, bool) {
-	room := roomAfterStops(vs.s, w)
+// kept for jobs. false: not even that fits. withLongGrace is that of roomAfterStops.
+func (vs *victimSearch) roomOn(w *state.Worker, withLongGrace bool) (state.Room, bool) {
+	room := roomAfterStops(vs.s, w, withLongGrace)
 	vs.visits += len(w.Leases())
 	for _, k := range vs.s.Preemptions().KeptOn(w.Num) {
 		if j := vs.s.Job(k.Job); j != nil && !takeRoom(&room, j, k.Count, k.Numbers) {
@@ -388,9 +390,24 @@ func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
 		(vs.freesQuota || fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
 }
 
-// cheapestRoomOn returns the victims that lose least and make room for the nodes; false: there are none.
+// cheapestRoomOn returns the best victims that make room for the nodes; false: there are none. It counts on
+// stops under way that have a long grace only if no other victims are quicker.
 func (vs *victimSearch) cheapestRoomOn(w *state.Worker, nodes []uint32) (roomOffer, bool) {
-	room, ok := vs.roomOn(w)
+	slow := slices.IndexFunc(w.Leases(), func(id uint64) bool { return isStoppingSlowly(vs.s, vs.s.Lease(id)) })
+	if slow < 0 {
+		return vs.cheapestVictimsOn(w, nodes, true)
+	}
+	if o, ok := vs.cheapestVictimsOn(w, nodes, false); ok && !o.hasLongGrace() {
+		return o, true
+	}
+	o, ok := vs.cheapestVictimsOn(w, nodes, true)
+	o.extraGraceMS = max(o.extraGraceMS, extraGraceOf(vs.s.Job(vs.s.Lease(w.Leases()[slow]).Job)))
+	return o, ok
+}
+
+// cheapestVictimsOn is cheapestRoomOn for one answer of roomOn.
+func (vs *victimSearch) cheapestVictimsOn(w *state.Worker, nodes []uint32, withLongGrace bool) (roomOffer, bool) {
+	room, ok := vs.roomOn(w, withLongGrace)
 	if !ok || !vs.fits(w.EmptyRoom(), nodes) {
 		return roomOffer{}, false
 	}
@@ -402,12 +419,12 @@ func (vs *victimSearch) cheapestRoomOn(w *state.Worker, nodes []uint32) (roomOff
 	best.add(vs.cheapestThatFit(room, nodes, candidates)...)
 	// One large victim may lose less than many small ones together.
 	for _, v := range candidates {
-		if len(best.victims) == 1 || len(best.victims) > 1 && cmp.Or(cmp.Compare(v.tier, best.tier), cmp.Compare(v.totalLostMS, best.lostMS)) > 0 {
+		if len(best.victims) == 1 || len(best.victims) > 1 && cmp.Or(v.compare(best.stopOrder), cmp.Compare(v.totalLostMS, best.lostMS)) > 0 {
 			break
 		}
 		with := room
 		if addVictimRoom(&with, v); vs.fits(with, nodes) && vs.mayCharge(v) {
-			return roomOffer{worker: w, victims: []victim{v}, lostMS: v.totalLostMS, tier: v.tier}, true
+			return roomOffer{worker: w, victims: []victim{v}, lostMS: v.totalLostMS, stopOrder: v.stopOrder}, true
 		}
 	}
 	return best, len(best.victims) > 0
@@ -507,6 +524,10 @@ func (vs *victimSearch) mayStop(j *state.Job, l *state.Lease) bool {
 
 func (vs *victimSearch) tierOf(j *state.Job) int32 { return vs.s.Queue(j.Spec.GetQueue()).GetTier() }
 
+func (vs *victimSearch) stopOrderOf(j *state.Job) stopOrder {
+	return stopOrder{tier: vs.tierOf(j), extraGraceMS: extraGraceOf(j)}
+}
+
 // appendVictims appends those of a lease that the bounds on single tasks allow.
 func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Lease) []victim {
 	slots, running := stayingSlots(vs.s, l)
@@ -526,16 +547,15 @@ func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Leas
 		}
 		return list
 	}
-	tier := vs.tierOf(j)
 	// A later attempt may start before it is asked back, and then be safe for the minimum run: the other stops
 	// would be in vain. It is looked at again when it has started.
 	if vs.mayStopUnstarted() && (l.Attempt == 1 || vs.bounds.minRunMS <= 0) {
 		for n := range slots - running {
-			list = append(list, victim{kind: unstartedTask, lease: l, tier: tier, index: n, slots: 1})
+			list = append(list, victim{kind: unstartedTask, lease: l, stopOrder: stopOrder{tier: vs.tierOf(j)}, index: n, slots: 1})
 		}
 	}
 	for t := range vs.s.TasksOf(l) {
-		v := victim{kind: runningTask, lease: l, tier: tier, index: t.Index, slots: 1}
+		v := victim{kind: runningTask, lease: l, stopOrder: vs.stopOrderOf(j), index: t.Index, slots: 1}
 		if vs.addTask(&v, t) {
 			list = append(list, v)
 		}
@@ -563,7 +583,7 @@ func (vs *victimSearch) addTask(v *victim, t state.Task) bool {
 
 // victimOfLease returns all of a lease as one victim; false: one of its tasks may not be stopped.
 func (vs *victimSearch) victimOfLease(kind victimKind, l *state.Lease, slots uint64) (victim, bool) {
-	v := victim{kind: kind, lease: l, tier: vs.tierOf(vs.s.Job(l.Job)), slots: slots}
+	v := victim{kind: kind, lease: l, stopOrder: vs.stopOrderOf(vs.s.Job(l.Job)), slots: slots}
 	for t := range vs.s.TasksOf(l) {
 		if !vs.addTask(&v, t) {
 			return v, false
