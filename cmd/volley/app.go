@@ -344,7 +344,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 	if in.RunsTasks() {
 		a.signals.working.Store(&localWorker{in, n})
 	}
-	return &session{Client: in.Client(), embedded: in, tempDir: temporary, reopen: a.openSession}, nil
+	return &session{Client: in.Client(), embedded: in, onlyReads: !n.worker, tempDir: temporary, reopen: a.openSession}, nil
 }
 
 // warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -29,6 +30,9 @@ type jobLogPrinter struct {
 	offline, deleted uint64
 	firstOfflineErr  error
 	deletedJobs      tasklog.DeletedJobs
+	// index is the task that printStream has reached, and printed the bytes of its streams so far.
+	index   uint64
+	printed map[volleyv1.LogStream]int64
 }
 
 // printJobLogs prints the output of one task after another. Unreadable output is skipped and
@@ -60,24 +64,30 @@ func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o lo
 
 func (l *jobLogPrinter) print(ctx context.Context) error {
 	if l.s.embedded == nil || l.s.embedded.HasWorker() {
-		if begun, err := l.printStream(ctx); begun || status.Code(err) != codes.Unimplemented {
+		begun, err := l.printStream(ctx)
+		if isTooOld := !begun && status.Code(err) == codes.Unimplemented; !isTooOld && !l.mayBeOwnerExit(err) {
 			return err
 		}
 	}
 	return l.printEach(ctx)
 }
 
+// mayBeOwnerExit reports whether the exit of the directory's owner, which stops its worker first, may be the
+// cause of err.
+func (l *jobLogPrinter) mayBeOwnerExit(err error) bool {
+	return l.s.isGuestReader() && (client.Kind(err) == client.Refused || l.s.embedded.IsOwnerGone(err))
+}
+
 // printStream reads all tasks with one call. begun reports whether there was any output.
 func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error) {
 	req := &volleyv1.ReadJobLogsRequest{JobId: l.job.Id, States: l.states, Attempt: l.o.attempt, Streams: l.o.streams(), TailBytes: int64(l.o.tail) * bytesPerLineGuess}
-	index := uint64(0)
 	tails := map[volleyv1.LogStream][]byte{} // of this task, with --tail
 	end := func() error {
 		if !begun {
 			return nil
 		}
 		if l.o.tail > 0 {
-			if err := l.printTails(ctx, index, tails, req.TailBytes); err != nil {
+			if err := l.printTails(ctx, l.index, tails, req.TailBytes); err != nil {
 				return err
 			}
 		}
@@ -87,20 +97,23 @@ func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error)
 		if err != nil {
 			return begun, err
 		}
-		if !begun || t.Index != index {
+		if !begun || t.Index != l.index {
 			if err := end(); err != nil {
 				return begun, err
 			}
-			begun, index = true, t.Index
-			l.lines.Begin(l.prefix(index))
+			begun, l.index, l.printed = true, t.Index, map[volleyv1.LogStream]int64{}
+			l.lines.Begin(l.prefix(l.index))
 		}
 		switch {
+		case l.mayBeOwnerExit(t.Err):
+			err = t.Err
 		case t.Err != nil:
 			err = l.skipUnreadable(t.Err, true)
 		case l.o.tail > 0:
 			tails[t.Stream] = append(tails[t.Stream], t.Data...)
 		default:
 			_, err = tasklog.WriterFor(t.Stream, l.lines.Stdout(), l.lines.Stderr()).Write(t.Data)
+			l.printed[t.Stream] += int64(len(t.Data))
 		}
 		if err != nil {
 			return begun, err
@@ -129,19 +142,25 @@ func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[
 	return nil
 }
 
-// printEach makes one call per task. It is for older coordinators, and for directories without a
-// worker.
+// printEach makes one call per task. It is for older coordinators, for directories without a
+// worker, and for what is left when the owner of a directory exits during printStream.
 func (l *jobLogPrinter) printEach(ctx context.Context) error {
-	for c, err := range l.s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: l.job.Id, States: l.states}) {
+	for c, err := range l.s.listTasks(ctx, l.job.Id, l.states...) {
 		if err != nil {
 			return err
 		}
-		if len(c.Attempts) == 0 {
-			continue // never ran: it has no output
+		if len(c.Attempts) == 0 || c.Index < l.index {
+			continue // it never ran, or is printed
 		}
 		ref := client.ChildRef(l.job, c.Index)
 		l.lines.Begin(l.prefix(c.Index))
 		err := printLogs(func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+			if c.Index == l.index && l.o.tail == 0 {
+				attempt := cmp.Or(req.Attempt, c.Attempts[len(c.Attempts)-1].Attempt)
+				for stream, n := range l.printed {
+					req.After = append(req.After, &volleyv1.LogPosition{Stream: stream, Attempt: attempt, Bytes: n})
+				}
+			}
 			if l.s.embedded != nil {
 				if logs, ok := l.s.embedded.TaskLogs(ctx, ref, c, req); ok {
 					return logs

@@ -61,7 +61,7 @@ func printRankLogs(ctx context.Context, a *app, s *session, ref client.Ref, o lo
 
 // rankTails calls write with the last lines of one rank after the other.
 func rankTails(ctx context.Context, s *session, ref client.Ref, o logsOptions, write func(logTail) error) error {
-	for c, err := range s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: ref.ID}) {
+	for c, err := range s.listTasks(ctx, ref.ID) {
 		if err != nil {
 			return err
 		}

@@ -26,6 +26,8 @@ import (
 type session struct {
 	*client.Client
 	embedded *embedded.Instance // nil when connected by address
+	// onlyReads is set if embedded was opened for a command that runs no tasks.
+	onlyReads bool
 	// tempDir is a state directory to remove on close, or empty.
 	tempDir string
 	// afterClose, if not nil, is called once the directory is unlocked.
@@ -95,10 +97,25 @@ func (s *session) close() error {
 // logs reads a task's output, from the directory's files if no worker runs.
 func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
 	if s.embedded != nil {
-		return s.embedded.Logs(ctx, ref, req)
+		return resumeLogs(ctx, s, req, func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+			return s.embedded.Logs(ctx, ref, req)
+		})
 	}
 	req.JobId = ref.String()
 	return s.Client.Logs(ctx, req)
+}
+
+// Results is the client's, and outlives the owner of the directory.
+func (s *session) Results(ctx context.Context, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error] {
+	ranked := req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC
+	return resumeTasks(ctx, s, ranked, func() iter.Seq2[*volleyv1.Child, error] { return s.Client.Results(ctx, req) })
+}
+
+// listTasks lists the tasks of a job that are in one of the states, or all. It outlives the owner of the directory.
+func (s *session) listTasks(ctx context.Context, job string, states ...volleyv1.JobState) iter.Seq2[*volleyv1.Child, error] {
+	return resumeTasks(ctx, s, false, func() iter.Seq2[*volleyv1.Child, error] {
+		return s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job, States: states})
+	})
 }
 
 // Submit wraps the client's. With .volley the job records PATH, HOME and the like of this command,

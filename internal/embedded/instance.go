@@ -29,6 +29,7 @@ type Instance struct {
 	worker *localWorker // nil without one
 	// keepTasks lets tasks under the supervisor keep running after Close.
 	keepTasks bool
+	closed    bool
 	endpoint  *endpoint
 	firstFailure
 
@@ -283,8 +284,12 @@ func (in *Instance) Kill() (killed int, others bool) {
 // Close stops what this process runs: the worker first, so that it can release its leases.
 //
 // Before that, it waits up to followersTimeout for other processes to read the final state of jobs
-// that have ended.
+// that have ended. Further calls do nothing.
 func (in *Instance) Close() error {
+	if in.closed {
+		return nil
+	}
+	in.closed = true
 	var errs []error
 	if in.owner != nil && in.worker != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), followersTimeout)

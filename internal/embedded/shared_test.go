@@ -49,6 +49,7 @@ func TestOwnerThatLosesTheDirectoryLeavesItAlone(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	closeNow(t, in)
+	closeNow(t, in) // as after a failure to open it again
 	if _, err := d.readEndpoint(); err != nil {
 		t.Errorf("the endpoint, which is the next owner's by now: %v", err)
 	}
