@@ -1334,6 +1334,10 @@ func (c *Client) wrap(ctx context.Context, op string, err error) error {
 	case codes.Unimplemented:
 		e.Kind = Refused
 		e.Msg = fmt.Sprintf("the coordinator%s does not support this call in its version: %s", c.atAddr(), st.Message())
+		if !c.secure && strings.HasSuffix(st.Message(), "unknown service "+volleyv1.AuthService_ServiceDesc.ServiceName) {
+			e.Msg = fmt.Sprintf("this needs a cluster, and the coordinator%s serves one user on one machine: "+
+				"`volley coordinator init` makes a cluster that other machines and users can join", c.atAddr())
+		}
 	case codes.Canceled, codes.DeadlineExceeded:
 		// Our context is still live, so the server gave up.
 		e.Kind, e.Op, e.Msg = Unreachable, "", fmt.Sprintf("the coordinator%s ended the call: %s", c.atAddr(), st.Message())

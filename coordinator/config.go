@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/audit"
@@ -28,6 +29,9 @@ import (
 // Config configures a Server. DataDir is required. Without TLS, a Listen
 // address or a Socket also requires a Token.
 type Config struct {
+	// StoredLogs reads the output of tasks whose workers are gone. Default: only other workers do.
+	StoredLogs api.StoredLogs
+
 	// DataDir holds the journal and the blobs. Only one process may use it at a
 	// time.
 	DataDir string

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,9 +20,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/dirlock/dirlocktest"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 func TestIndexes(t *testing.T) {
@@ -253,6 +256,17 @@ func TestSuggestFlag(t *testing.T) {
 	}
 }
 
+// In a container without mount namespaces, the users of tasks reach their files through the data directory.
+func TestDataDirMode(t *testing.T) {
+	t.Parallel()
+	if mode := dataDirMode(&sandbox.Options{}); (mode&0o001 != 0) != (os.Geteuid() == 0) || mode&0o066 != 0 {
+		t.Errorf("mode %o for user %d", mode, os.Geteuid())
+	}
+	if mode := dataDirMode(&sandbox.Options{User: sandbox.User{None: true}}); mode != 0o700 {
+		t.Errorf("mode %o without a sandbox", mode)
+	}
+}
+
 // A second worker beside the first one has another directory, and one that
 // starts again finds its own.
 func TestFreeWorkerDir(t *testing.T) {
@@ -260,7 +274,7 @@ func TestFreeWorkerDir(t *testing.T) {
 	state := t.TempDir()
 	env := func(name string) string { return map[string]string{"XDG_STATE_HOME": state}[name] }
 	get := func() (string, func()) {
-		dir, _, release, err := freeWorkerDir(t.Context(), env, "127.0.0.1:7480")
+		dir, _, release, err := freeWorkerDir(t.Context(), env, "127.0.0.1:7480", 0o700)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -278,6 +292,11 @@ func TestFreeWorkerDir(t *testing.T) {
 	}
 	releaseA()
 	releaseB()
+	dirlocktest.Hold(t, a+".lock") // as with a shared home
+	other, release := get()
+	if release(); other != b {
+		t.Errorf("%s beside another machine's worker, want %s", other, b)
+	}
 }
 
 func TestCommandLine(t *testing.T) {

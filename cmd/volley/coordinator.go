@@ -30,6 +30,7 @@ const defaultListen = "127.0.0.1:7480"
 type coordinatorOptions struct {
 	data   string
 	listen string
+	store  string
 	http   httpOptions
 	// advertise applies in a cluster only.
 	advertise       string
@@ -60,6 +61,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
 	f.StringVar(&o.listen, "listen", defaultListen, "`address` of the API, which must be loopback outside a cluster; port 0 picks a free one")
+	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX of the workers, to read the output of tasks when no worker is left (default: $VOLLEY_STORE, or the directory that a worker has used)")
 	o.http.register(f)
 	f.StringVar(&o.advertise, "advertise", "", "`address` at which the cluster reaches this coordinator (default: that of --listen)")
 	durationFlag(f, &o.lease, "worker-lease", coordinator.DefaultWorkerLease, "how long a worker may be silent before it counts as lost")
@@ -91,7 +93,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	}
 	log := a.serverLogger()
 	c := coordinator.Config{
-		DataDir: o.data, Listen: o.listen, Version: version(), Logger: log,
+		DataDir: o.data, Listen: o.listen, Version: version(), Logger: log, StoredLogs: storedLogs(a.getenv, o.store),
 		WorkerLease: o.lease, ReconnectGrace: min(o.reconnect, o.lease), ProbeGrace: min(o.probe, o.lease), ReturnGrace: o.away, KeepAge: o.keep.age, KeepJobs: o.keep.givenJobs(),
 	}
 	if err := o.http.check(); err != nil {

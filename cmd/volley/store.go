@@ -14,9 +14,13 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/objstore"
 	"github.com/volley-batch/volley/internal/objstore/s3store"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/saver"
 )
 
@@ -53,6 +57,25 @@ func openStore(ctx context.Context, getenv func(string) string, where string) (o
 func storeFingerprint(getenv func(string) string, where string) string {
 	sum := sha256.Sum256([]byte(cmp.Or(where, getenv(storeVariable))))
 	return hex.EncodeToString(sum[:8])
+}
+
+// storeLabels tells the coordinator where a store is, if it is a directory.
+func storeLabels(getenv func(string) string, where string) []*volleyv1.Label {
+	where = cmp.Or(where, getenv(storeVariable))
+	dir, err := filepath.Abs(where)
+	if err != nil || strings.HasPrefix(where, "s3:") || !utf8.ValidString(dir) {
+		return nil
+	}
+	return []*volleyv1.Label{{Key: builtin.StoreLabel, Value: dir}}
+}
+
+// storedLogs returns a coordinator's reader of the store. It opens the store when it is first needed, so that
+// the coordinator starts without it.
+func storedLogs(getenv func(string) string, where string) *logs.StoreReader {
+	if cmp.Or(where, getenv(storeVariable)) == "" {
+		return &logs.StoreReader{}
+	}
+	return &logs.StoreReader{OpenStore: func(ctx context.Context) (objstore.Store, error) { return openStore(ctx, getenv, where) }}
 }
 
 // storeProbeTimeout bounds a worker's check of its store at start.

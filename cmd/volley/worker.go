@@ -150,8 +150,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	}
 	if c.Store != nil {
 		c.OutputStore = storeFingerprint(a.getenv, o.store)
+		c.Labels = append(c.Labels, storeLabels(a.getenv, o.store)...)
 	}
-	identity, joined, err := joinWorker(ctx, a, &o)
+	identity, joined, err := joinWorker(ctx, a, &o, dataDirMode(c.Sandbox))
 	if err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		_ = probe.Close()
 	}
 	if c.DataDir == "" {
-		dir, n, release, err := freeWorkerDir(ctx, a.getenv, addr)
+		dir, n, release, err := freeWorkerDir(ctx, a.getenv, addr, dataDirMode(c.Sandbox))
 		if err != nil {
 			return err
 		}
@@ -360,7 +361,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 // freeWorkerDir picks the user's first unlocked worker directory for the address, so that a
 // restarted worker finds its spool and a second worker gets another directory. The lock is held
 // until release or the end of the process.
-func freeWorkerDir(ctx context.Context, getenv func(string) string, addr string) (dir string, n int, release func(), err error) {
+func freeWorkerDir(ctx context.Context, getenv func(string) string, addr string, dirMode os.FileMode) (dir string, n int, release func(), err error) {
 	base := getenv("XDG_STATE_HOME")
 	if base == "" {
 		home, err := os.UserHomeDir()
@@ -373,7 +374,7 @@ func freeWorkerDir(ctx context.Context, getenv func(string) string, addr string)
 		}
 	}
 	base = filepath.Join(base, "volley", "workers", strings.NewReplacer("/", "_", ":", "_").Replace(addr))
-	if err := os.MkdirAll(base, 0o700); err != nil {
+	if err := os.MkdirAll(base, dirMode); err != nil {
 		return "", 0, nil, fmt.Errorf("worker directory: %w", err)
 	}
 	const most = 1000

@@ -30,7 +30,7 @@ type workerMember struct {
 
 // joinWorker gives a worker its identity in a cluster and returns the identity's directory, which
 // is empty for a loopback coordinator.
-func joinWorker(ctx context.Context, a *app, o *workerOptions) (identity string, m workerMember, err error) {
+func joinWorker(ctx context.Context, a *app, o *workerOptions, dirMode fs.FileMode) (identity string, m workerMember, err error) {
 	if o.data == "" {
 		if o.join != "" || o.token != "" {
 			return "", m, usagef("--join needs --data: the certificate is kept there")
@@ -47,7 +47,7 @@ func joinWorker(ctx context.Context, a *app, o *workerOptions) (identity string,
 	case !exists && (o.join == "" || o.token == ""):
 		return "", m, usagef("%s has no certificate yet: give --join and --token; an admin makes one with `volley token create --role worker`", o.data)
 	case !exists:
-		if err := enrolWorker(ctx, a, o, dir); err != nil {
+		if err := enrolWorker(ctx, a, o, dir, dirMode); err != nil {
 			return "", m, err
 		}
 	}
@@ -78,7 +78,7 @@ func joinWorker(ctx context.Context, a *app, o *workerOptions) (identity string,
 	return dir, m, err
 }
 
-func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string) error {
+func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string, dirMode fs.FileMode) error {
 	name := o.name
 	if name == "" {
 		host, err := os.Hostname()
@@ -87,7 +87,7 @@ func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string) erro
 		}
 		name = host
 	}
-	if err := os.MkdirAll(o.data, 0o700); err != nil {
+	if err := os.MkdirAll(o.data, dirMode); err != nil {
 		return fmt.Errorf("worker directory: %w", err)
 	}
 	joined, err := client.Join(ctx, client.JoinOptions{Addr: o.join, Token: o.token, Name: name, Roles: []string{string(pki.Worker)}, Dir: dir})

@@ -49,7 +49,19 @@ func (o *sandboxOptions) options() (*sandbox.Options, error) {
 // relaxUmaskForTasks lets task users reach the directories that this process creates for them, even if
 // root has a umask of 027 or 077.
 func relaxUmaskForTasks(o *sandbox.Options) {
-	if !o.User.None && os.Geteuid() == 0 {
+	if switchesUser(o) {
 		syscall.Umask(0o022)
 	}
+}
+
+// switchesUser reports whether tasks run as other users than the worker.
+func switchesUser(o *sandbox.Options) bool { return !o.User.None && os.Geteuid() == 0 }
+
+// dataDirMode is the mode of the directories that a worker makes for its data. Without a mount namespace, as
+// in a container, the users of tasks must pass through them.
+func dataDirMode(o *sandbox.Options) os.FileMode {
+	if switchesUser(o) {
+		return 0o711
+	}
+	return 0o700
 }

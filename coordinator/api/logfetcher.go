@@ -24,6 +24,7 @@ import (
 // logFetcher reads the logs of attempts from workers.
 type logFetcher struct {
 	workers Workers
+	stored  StoredLogs // may be nil
 	// leadingSince returns when the coordinator last began to lead, see reconnectGrace. May be nil.
 	leadingSince func() time.Time
 }
@@ -79,7 +80,7 @@ func (f *logFetcher) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequ
 
 // readStream sends one stream of an attempt. It reads from the node that ran it
 // or, if that is gone or does not respond, from another worker with the same
-// object store.
+// object store, or else from the store itself.
 func (f *logFetcher) readStream(ctx context.Context, at attemptLocation, r *volleyv1.LogRequest, send func([]byte) error) error {
 	patience := nodeLogTimeout
 	if r.GetFollow() {
@@ -93,21 +94,33 @@ func (f *logFetcher) readStream(ctx context.Context, at attemptLocation, r *voll
 	}
 	kept := proto.CloneOf(r)
 	kept.NodeId, kept.Follow = at.node, false
-	stores := f.workers.OutputStores(at.worker)
 	var missed error
-	for _, worker := range stores {
+	for _, worker := range f.workers.OutputStores(at.worker) {
 		begun, missed = f.readLogWithin(ctx, worker, kept, storeLogTimeout, send)
 		if missed == nil || begun || ctx.Err() != nil {
 			return missed
+		}
+	}
+	if f.stored != nil {
+		err := f.stored.ReadLog(ctx, at.cluster, at.storeDir, kept, func(b []byte) error {
+			begun = true
+			return send(b)
+		})
+		if err == nil || begun || ctx.Err() != nil {
+			return err
+		}
+		if missed == nil && !errors.Is(err, errors.ErrUnsupported) {
+			missed = err
 		}
 	}
 	switch {
 	case late:
 		_, err = f.readLogWithin(ctx, at.worker, r, 0, send) // only this node can have it
 		return err
-	case len(stores) == 0:
+	case missed == nil:
 		return status.Errorf(codes.FailedPrecondition, "the output is on node %s, which is not connected: see `volley nodes`. "+
-			"Workers with a store (`volley worker --store`) upload output, so that it can be read without them", at.name)
+			"Workers with a store (`volley worker --store`) upload output, so that it can be read without them; "+
+			"for S3, another worker or the coordinator needs that store too", at.name)
 	case status.Code(missed) == codes.NotFound:
 		return status.Errorf(codes.FailedPrecondition, "the output is on node %s, which is not connected, and did not upload it before it disconnected: see `volley nodes`", at.name)
 	}

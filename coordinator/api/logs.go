@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -268,6 +269,8 @@ type attemptLocation struct {
 	attempt uint32
 	// node and name are the id and name of the worker's node.
 	node, name string
+	// cluster and storeDir are the arguments of StoredLogs.ReadLog.
+	cluster, storeDir string
 	// reused is set if the result was reused. job and index then name the task
 	// that produced it.
 	reused bool
@@ -301,7 +304,12 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 	var found bool
 	if at.worker, at.attempt, found = j.AttemptNode(at.index, req.GetAttempt()); found && at.attempt > after {
 		w := st.Worker(at.worker)
-		at.node, at.name = w.NodeID(), w.Name()
+		at.node, at.name, at.cluster = w.NodeID(), w.Name(), st.ClusterID()
+		for _, label := range w.Hello.GetLabels() {
+			if label.GetKey() == builtin.StoreLabel {
+				at.storeDir = label.GetValue()
+			}
+		}
 		if at.reused {
 			at.job, at.index = source.Job, source.Index
 		}

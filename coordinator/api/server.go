@@ -58,6 +58,13 @@ type Workers interface {
 	OutputStores(except uint32) []uint32
 }
 
+// StoredLogs reads the logs that workers have uploaded, without a worker.
+type StoredLogs interface {
+	// ReadLog answers a request with a node_id as Workers.ReadLog does. dir is that node's label
+	// builtin.StoreLabel, or empty. The error is errors.ErrUnsupported if no store is known.
+	ReadLog(ctx context.Context, cluster, dir string, req *volleyv1.LogRequest, send func([]byte) error) error
+}
+
 // Config of a Server.
 type Config struct {
 	Engine  Engine
@@ -65,6 +72,8 @@ type Config struct {
 	Images  *dispatch.Images
 	Blobs   *blob.Store
 	Version string
+	// StoredLogs may be nil.
+	StoredLogs StoredLogs
 	// Events is the engine's log of events. If it is nil, EventService is not served.
 	Events *eventlog.Log
 	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
@@ -138,7 +147,7 @@ func New(c Config) *Server {
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
-		fetcher   = &logFetcher{workers: c.Workers, leadingSince: c.LeadingSince}
+		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
 		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}

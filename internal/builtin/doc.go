@@ -2,7 +2,7 @@
 
 // Package builtin names what every cluster has from the start, without settings.
 //
-// Neither can be deleted. Both names are stored in journals and written in job files, so they never change.
+// Neither can be deleted. The names are stored in journals and written in job files, so they never change.
 // The package imports nothing: coordinator, worker, commands and the AWS Batch endpoint all use it.
 package builtin
 
@@ -11,4 +11,6 @@ const (
 	Queue = "default"
 	// Pool has all nodes. Tasks run in it unless their queue or their job names another.
 	Pool = "volley"
+	// StoreLabel is the label of a node whose store is a directory. Its value is the absolute path.
+	StoreLabel = "volley.store"
 )

@@ -51,6 +51,15 @@ type Dir struct {
 // OpenDir opens the store in a directory and removes stale temporary files. The directory must exist:
 // creating it would hide a missing mount.
 func OpenDir(root string) (*Dir, error) {
+	d, err := OpenDirAsIs(root)
+	if err == nil {
+		d.removeStaleTemps()
+	}
+	return d, err
+}
+
+// OpenDirAsIs is OpenDir for a reader: it removes nothing.
+func OpenDirAsIs(root string) (*Dir, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
 		return nil, err
@@ -66,7 +75,6 @@ func OpenDir(root string) (*Dir, error) {
 	if !info.IsDir() {
 		return nil, fmt.Errorf("open %s: %w: it is not a directory", root, ErrNoBucket)
 	}
-	d.removeStaleTemps()
 	return d, nil
 }
 

@@ -152,19 +152,13 @@ func (s *Server) serve(ctx context.Context, r *volleyv1.LogRequest, req *request
 		}
 		return nil
 	}
-	ref := output.Ref{Job: r.GetJob(), Index: r.GetIndex(), Attempt: r.GetAttempt()}
-	node := r.GetNodeId()
-	if node == "" {
-		ref = s.source.Resolve(ref)
-	}
 	if r.GetWorkdir() {
-		if dir := s.source.Workdir(ref); dir != "" {
+		if dir := s.source.Workdir(s.source.refOf(r)); dir != "" {
 			return s.send(ctx, &volleyv1.LogChunk{RequestId: r.GetRequestId(), Data: []byte(dir)})
 		}
 		return nil
 	}
-	from := -max(0, r.GetTailBytes())
-	emit := func(b []byte) error {
+	return s.source.answer(ctx, r, func(b []byte) error {
 		for len(b) > 0 {
 			n, err := s.spendCredit(ctx, req, min(len(b), MaxChunk))
 			if err != nil {
@@ -178,9 +172,23 @@ func (s *Server) serve(ctx context.Context, r *volleyv1.LogRequest, req *request
 			b = b[n:]
 		}
 		return nil
+	})
+}
+
+// refOf returns the attempt under which the output that a request names is stored.
+func (s *Source) refOf(r *volleyv1.LogRequest) output.Ref {
+	ref := output.Ref{Job: r.GetJob(), Index: r.GetIndex(), Attempt: r.GetAttempt()}
+	if r.GetNodeId() == "" {
+		return s.Resolve(ref)
 	}
+	return ref
+}
+
+// answer emits the output that a request asks for. For that of another node it needs only the Archiver.
+func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([]byte) error) error {
+	node, ref, from := r.GetNodeId(), s.refOf(r), -max(0, r.GetTailBytes())
 	if q := r.GetQuery(); q != nil {
-		x, err := readExcerpt(ctx, s.source, node, ref, q)
+		x, err := readExcerpt(ctx, s, node, ref, q)
 		if err != nil {
 			return err
 		}
@@ -202,19 +210,22 @@ func (s *Server) serve(ctx context.Context, r *volleyv1.LogRequest, req *request
 		return err
 	}
 	if node != "" {
-		return s.source.Archiver.read(ctx, node, ref, stream, from, writerFunc(emit))
+		return s.Archiver.read(ctx, node, ref, stream, from, writerFunc(emit))
 	}
 	if r.GetFollow() {
-		return s.source.Store.Follow(ctx, ref, stream, from, emit)
+		return s.Store.Follow(ctx, ref, stream, from, emit)
 	}
-	_, err = s.source.Store.Read(ref, stream, from, writerFunc(emit))
+	_, err = s.Store.Read(ref, stream, from, writerFunc(emit))
 	return err
 }
 
 // serveAttempts streams the output of several attempts as a sequence of TaskOutput.
-func (s *Server) serveAttempts(ctx context.Context, r *volleyv1.LogRequest, emit func([]byte) error) error {
-	reader := s.source.Store.NewReader()
-	defer reader.Close()
+func (s *Source) serveAttempts(ctx context.Context, r *volleyv1.LogRequest, emit func([]byte) error) error {
+	var reader *output.Reader
+	if r.GetNodeId() == "" {
+		reader = s.Store.NewReader()
+		defer reader.Close()
+	}
 	w := &taskOutputWriter{emit: emit, flushed: time.Now()}
 	for a := range slices.Chunk(r.GetAttempts(), 3) {
 		if len(a) != 3 {
@@ -235,10 +246,10 @@ func (s *Server) serveAttempts(ctx context.Context, r *volleyv1.LogRequest, emit
 }
 
 // readAttempt writes the streams of one attempt, one after the other.
-func (s *Server) readAttempt(ctx context.Context, r *volleyv1.LogRequest, ref output.Ref, reader *output.Reader, w *taskOutputWriter) error {
+func (s *Source) readAttempt(ctx context.Context, r *volleyv1.LogRequest, ref output.Ref, reader *output.Reader, w *taskOutputWriter) error {
 	node := r.GetNodeId()
 	if node == "" {
-		ref = s.source.Resolve(ref)
+		ref = s.Resolve(ref)
 	}
 	from := -max(0, r.GetTailBytes())
 	for _, which := range r.GetStreams() {
@@ -252,7 +263,7 @@ func (s *Server) readAttempt(ctx context.Context, r *volleyv1.LogRequest, ref ou
 		if node == "" {
 			err = reader.Read(ref, stream, from, write)
 		} else {
-			err = s.source.Archiver.read(ctx, node, ref, stream, from, writerFunc(func(b []byte) error { return write(b, 0) }))
+			err = s.Archiver.read(ctx, node, ref, stream, from, writerFunc(func(b []byte) error { return write(b, 0) }))
 		}
 		if err != nil {
 			return err
