@@ -174,13 +174,15 @@ func addInputHint(spec *volleyv1.JobSpec, name string) string {
 }
 
 // missingModuleHint looks for a Python module, and then for its parent
-// packages, in the submit directory.
+// packages, where tasks start and in the editable packages of uv.
 func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
 	name := strings.ReplaceAll(module, ".", "/")
 	for below := name; below != "."; below = path.Dir(below) {
-		for _, file := range []string{below + ".py", below} {
-			if missingFile(spec, file) != "" {
-				return addInputHint(spec, file)
+		for _, dir := range append([]string{"."}, spec.GetLayout().GetEditableDirs()...) {
+			for _, file := range []string{path.Join(dir, below+".py"), path.Join(dir, below)} {
+				if missingFile(spec, file) != "" {
+					return addInputHint(spec, file)
+				}
 			}
 		}
 	}

@@ -48,6 +48,10 @@ func TestMissingInput(t *testing.T) {
 			t.Errorf("%q\ngot  %q\nwant %q", output, got, want)
 		}
 	}
+	below := &volleyv1.JobSpec{SubmitDir: dir + "/corpus", Layout: &volleyv1.ProjectLayout{StartDir: dir, EditableDirs: []string{"src"}}}
+	if got := missingInputHint(below, "No module named pkg"); !strings.Contains(got, "above the job file, but tasks do not have it: write `inputs: [../src/pkg]`") {
+		t.Errorf("for a job file in a subfolder: %q", got)
+	}
 	spec.Workdir = dir + "/src"
 	if got := missingInputHint(spec, "No module named numpy"); !strings.Contains(got, "`../.venv/bin/python`") {
 		t.Errorf("in place: %q", got)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -614,6 +615,22 @@ func secretIn(secrets []*volleyv1.Secret, file string) string {
 		}
 	}
 	return ""
+}
+
+// digestWithoutSecrets returns the SHA-256 and the size in bytes of a file less
+// the values of the secrets, so that a new value reruns nothing.
+func digestWithoutSecrets(secrets []*volleyv1.Secret, file string) (digest []byte, size int64, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, s := range secrets {
+		if len(s.GetValue()) >= minSecretLength {
+			text = bytes.ReplaceAll(text, []byte(s.GetValue()), nil)
+		}
+	}
+	sum := sha256.Sum256(text)
+	return sum[:], int64(len(text)), nil
 }
 
 // pruneLeftOut removes from leftOut the files that became inputs after all,

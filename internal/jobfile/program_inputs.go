@@ -3,7 +3,6 @@
 package jobfile
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -547,15 +546,9 @@ func (pi *programInputs) linkPrivate(abs string, n *node, path string) {
 			fmt.Sprintf("name its variables in `secrets`, or write `inputs: [%s]`", name)))
 		return
 	}
-	text, err := os.ReadFile(abs)
+	sum, size, err := digestWithoutSecrets(pi.spec.GetSecrets(), abs)
 	if err != nil {
 		return // tasks cannot read it either
 	}
-	for _, s := range pi.spec.GetSecrets() {
-		if len(s.GetValue()) >= minSecretLength {
-			text = bytes.ReplaceAll(text, []byte(s.GetValue()), nil)
-		}
-	}
-	sum := sha256.Sum256(text)
-	pi.inputs.items[abs] = &inputItem{abs: abs, name: name, at: n, path: path, size: int64(len(text)), why: pi.inputs.currentReason(), kind: linkedFile, identity: sum[:], opened: true}
+	pi.inputs.items[abs] = &inputItem{abs: abs, name: name, at: n, path: path, size: size, why: pi.inputs.currentReason(), kind: linkedFile, identity: sum, opened: true}
 }

@@ -173,6 +173,11 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 		if d.digest(ctx, file) == nil { // else it is unreadable, or being written
 			watched.Digest, watched.FileSize = file.input.GetDigest(), new(file.input.GetSize())
 		}
+		if secrets := w.spec.GetSecrets(); len(secrets) > 0 && top.Size() <= maxSecretFileBytes && secretIn(secrets, abs) != "" {
+			if sum, size, err := digestWithoutSecrets(secrets, abs); err == nil {
+				watched.Digest, watched.FileSize = sum, &size
+			}
+		}
 	}
 	w.out.Watched = append(w.out.Watched, watched)
 	if state.Files > 0 {
