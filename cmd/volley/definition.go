@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -282,7 +283,10 @@ func inputNames(inputs []*volleyv1.Input) string {
 	const most = 8
 	top := map[string]bool{}
 	for _, in := range inputs {
-		name, _, _ := strings.Cut(in.GetPath(), "/")
+		name := in.GetPath()
+		for dir := path.Dir(name); dir != "." && dir != "/" && path.Base(dir) != ".."; dir = path.Dir(dir) {
+			name = dir
+		}
 		top[name] = true
 	}
 	names := slices.Sorted(maps.Keys(top))

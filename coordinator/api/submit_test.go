@@ -104,7 +104,11 @@ func TestSubmitRefuses(t *testing.T) {
 		"input leads out": {func(s *volleyv1.JobSpec) {
 			s.Inputs = []*volleyv1.Input{{Path: "../x", Digest: digest}}
 		}, 0, []string{"inputs[0]", `"../x"`}},
-		"input digest": {func(s *volleyv1.JobSpec) { s.Inputs = []*volleyv1.Input{{Path: "x", Digest: []byte{1}}} }, 0, []string{"inputs[0] x", "1 bytes"}},
+		"input above the root": {func(s *volleyv1.JobSpec) {
+			s.Layout, s.Inputs = &volleyv1.ProjectLayout{StartDir: "/p"}, []*volleyv1.Input{{Path: "../../x", Digest: digest}}
+		}, 0, []string{"inputs[0]", `"../../x"`}},
+		"uv project leads out": {func(s *volleyv1.JobSpec) { s.Layout = &volleyv1.ProjectLayout{UvProject: ".."} }, 0, []string{"layout", `".."`}},
+		"input digest":         {func(s *volleyv1.JobSpec) { s.Inputs = []*volleyv1.Input{{Path: "x", Digest: []byte{1}}} }, 0, []string{"inputs[0] x", "1 bytes"}},
 		"input twice": {func(s *volleyv1.JobSpec) {
 			s.Inputs = []*volleyv1.Input{{Path: "x", Digest: digest, External: "/x"}, {Path: "x", Digest: digest, External: "/x"}}
 		}, 0, []string{"inputs[1]", `"x"`, "twice"}},
