@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/output"
 )
 
 // ErrInUse is wrapped by the error of New if another worker has the data directory.
@@ -67,10 +68,27 @@ func openDataDir(dir string) (*dataDir, error) {
 		return nil, fmt.Errorf("worker: data directory: %w", err)
 	}
 	d := &dataDir{root: abs, lock: lock}
-	if err := errors.Join(atomicfile.RemoveLeftovers(abs), d.identify()); err != nil {
+	if err := errors.Join(atomicfile.RemoveLeftovers(abs), d.detachFromFormerHolder(), d.identify()); err != nil {
 		return nil, errors.Join(err, d.close())
 	}
 	return d, nil
+}
+
+// detachFromFormerHolder keeps a worker that has lost the directory, and may wake up, from the spool and from the
+// index of the output.
+func (d *dataDir) detachFromFormerHolder() error {
+	if !d.lock.WasAbandoned() {
+		return nil
+	}
+	paths := output.IndexPaths(d.path("output"))
+	segments, _ := os.ReadDir(d.path("spool")) // opening the spool reports errors
+	for _, e := range segments {
+		paths = append(paths, d.path("spool", e.Name()))
+	}
+	if err := dirlock.DetachFiles(paths...); err != nil {
+		return fmt.Errorf("worker: take over the data directory: %w", err)
+	}
+	return nil
 }
 
 // identify sets nodeID and epoch, and writes the pid file.

@@ -65,8 +65,7 @@ func openDirectory(path, node string) (_ *directory, err error) {
 		return nil, err
 	}
 	if d.lock.WasAbandoned() {
-		// A full disk must not keep the journal shut: the former holder is most likely dead.
-		if err := replaceByCopy(filepath.Join(path, logFile)); err != nil && !errors.Is(err, fs.ErrNotExist) && !isDiskFull(err) {
+		if err := errors.Join(atomicfile.RemoveLeftovers(path), dirlock.DetachFiles(filepath.Join(path, logFile))); err != nil {
 			return nil, fmt.Errorf("take over the journal: %w", err)
 		}
 	}
@@ -95,28 +94,6 @@ func (d *directory) acquire() (err error) {
 		return fmt.Errorf("%w: %s is locked by %s; stop it or use another directory", ErrLocked, d.path, held.Holder)
 	}
 	return err
-}
-
-// replaceByCopy puts a copy in the place of a file. A former holder of the lock that wakes up in the middle of
-// a write then finishes it in the old file.
-func replaceByCopy(name string) error {
-	old, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	defer old.Close()
-	if err := atomicfile.RemoveLeftovers(filepath.Dir(name)); err != nil {
-		return err
-	}
-	replacement, err := atomicfile.Create(name, 0o600)
-	if err != nil {
-		return err
-	}
-	defer replacement.Discard()
-	if _, err := io.Copy(replacement, old); err != nil {
-		return err
-	}
-	return replacement.Commit()
 }
 
 func (d *directory) release() error {

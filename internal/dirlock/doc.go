@@ -17,7 +17,7 @@
 //
 // A holder that was only suspended, or cut off from the server, loses the lock in the same way. It must call
 // [Lock.Check] around its writes, and stop at [Lock.Lost]. A write that was already under way may still
-// arrive; [Lock.WasAbandoned] tells the next holder to guard against it.
+// arrive; [Lock.WasAbandoned] tells the next holder to guard against it with [DetachFiles].
 //
 // [Acquire] and [FindHolder] block only to watch a token. A Lock is safe for concurrent use.
 package dirlock

@@ -249,3 +249,8 @@ func (x *indexFile) close() error {
 	x.file = nil
 	return err
 }
+
+// IndexPaths returns the files of the store in dir that a process writes at positions of its own choice.
+func IndexPaths(dir string) []string {
+	return []string{filepath.Join(dir, indexName), filepath.Join(dir, unfinishedName)}
+}
