@@ -75,8 +75,8 @@ run: |
 		t.Fatal(err)
 	}
 	out, errs, code := c.run(nil, "logs", id+":3")
-	if code == 0 || !strings.Contains(errs, "node w1") || !strings.Contains(errs, "volley worker --store") {
-		t.Errorf("with nobody to ask: exit %d\n%s%s", code, out, errs)
+	if code != 0 || !strings.HasSuffix(out, "task 3, line 3.\n") || errs != "complaint 3.\n" {
+		t.Errorf("without any worker: exit %d\n%s%s", code, out, errs)
 	}
 
 	c.startWorker("w2", "--cpus", "2", "--store", store)
