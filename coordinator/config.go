@@ -30,7 +30,7 @@ import (
 // address or a Socket also requires a Token.
 type Config struct {
 	// StoredLogs reads the output of tasks whose workers are gone. Default: only other workers do.
-	StoredLogs api.StoredLogs
+	StoredLogs StoredLogs
 
 	// DataDir holds the journal and the blobs. Only one process may use it at a
 	// time.
@@ -182,3 +182,6 @@ func (c *Config) dialPeer(addr string) (*grpc.ClientConn, error) {
 		}),
 	)...)
 }
+
+// StoredLogs reads the logs that workers have uploaded to their store.
+type StoredLogs = api.StoredLogs

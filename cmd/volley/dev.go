@@ -87,7 +87,7 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 		return err
 	}
 	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
+		Store: store, StoredLogs: storedLogs(a.getenv, ""), Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
 		Dir: dir, Worker: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
 		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
 	})

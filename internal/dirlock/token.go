@@ -103,7 +103,7 @@ func createToken(path, name string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(staged) //nolint:errcheck // it is gone after a success
+	defer os.RemoveAll(staged) // it is gone after a success
 	if err := os.WriteFile(filepath.Join(staged, name), nil, 0o600); err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@
 //	  worker/        spool, output of tasks, work directories
 //
 // One process owns the directory at a time: the one with the lock, see package dirlock. [Open]
-// takes the lock, or joins the instance of the process that has
-// it, so that `volley ls` in one terminal sees the sweep that runs in another. When an owner exits,
+// takes the lock, or joins the instance of the process that has it, so that `volley ls` in one
+// terminal sees the sweep that runs in another. When an owner exits,
 // the joined processes lose their connection and call Open again: one of them becomes the owner,
 // and the jobs resume from the journal. An owner on another machine cannot be joined: Open fails.
 //

@@ -100,6 +100,9 @@ type Config struct {
 	// Store is worker.Config.Store.
 	Store objstore.Store
 
+	// StoredLogs is coordinator.Config.StoredLogs.
+	StoredLogs coordinator.StoredLogs
+
 	// Devices finds the GPUs of the worker. Default: it has none.
 	Devices worker.OpenDevices
 

@@ -16,7 +16,6 @@ import (
 	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/dirlock"
 	"github.com/volley-batch/volley/worker"
-	workerlogs "github.com/volley-batch/volley/worker/logs"
 )
 
 // owner is the coordinator of this process.
@@ -45,7 +44,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	}
 	srv, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
-		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: &workerlogs.StoreReader{},
+		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs,
 	})
 	if err != nil {
 		return nil, &Error{What: "the coordinator cannot start", Err: err}
