@@ -92,7 +92,7 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 			varying = append(varying, t)
 		}
 	}
-	ofTasks := pathNamer{projectDir: pn.projectDir, spec: pn.spec, paths: map[string]*namedPath{}, fileNames: pn.fileNames}
+	ofTasks := pathNamer{projectDir: pn.projectDir, spec: pn.spec, items: pn.items, paths: map[string]*namedPath{}, fileNames: pn.fileNames}
 	if ofTasks.addTextsOfTasks(varying, size) {
 		for path, named := range ofTasks.paths {
 			pn.addPath(path, *named)
@@ -162,7 +162,9 @@ func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
 				}
 				return builtin(param)
 			})
-			if err == nil && pn.mayBeInPlace(text) {
+			if it := pn.items[filepath.Join(pn.base, text)]; err == nil && it != nil && it.why == project.ByParameter {
+				pn.addPath(it.abs, namedPath{tasks: sharding.NewSet(sharding.Run{First: i, Count: 1})})
+			} else if err == nil && pn.mayBeInPlace(text) {
 				pn.addText(jobText{key: writtenKey[name.Written], why: name.why}, text, &i)
 			}
 		}

@@ -221,12 +221,16 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 	// All combinations of the parameters' string values, up to maxVariants.
 	variants := []map[string]string{{}}
 	for _, p := range pi.spec.GetSpace().GetSweep().GetParams() {
-		if !strings.Contains(text, "{"+p.GetName()+"}") {
+		hasFormat := strings.Contains(text, "{"+p.GetName()+"!:")
+		if !hasFormat && !strings.Contains(text, "{"+p.GetName()+"}") {
 			continue
 		}
 		var next []map[string]string
 		for _, v := range p.GetChoices().GetValues() {
 			word := v.GetStringValue()
+			if hasFormat {
+				word = sharding.ValueOf(v).String()
+			}
 			if !mayBePath(word) {
 				continue
 			}
@@ -294,7 +298,7 @@ func (pi *programInputs) recordVariants(ctx context.Context, text string) []map[
 		with := map[string]string{}
 		for name, v := range point.All() {
 			word := v.String()
-			if !strings.Contains(text, "{"+name+"}") || !mayBePath(word) {
+			if !strings.Contains(text, "{"+name+"}") && !strings.Contains(text, "{"+name+"!:") || !mayBePath(word) {
 				continue
 			}
 			with[name] = word

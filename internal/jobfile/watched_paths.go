@@ -219,10 +219,10 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 	isPinned := named.pinned || project.IsProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
 	watched.MayWrite = !isPinned && watched.MayWrite
 	watched.AlwaysInput = isPinned || !watched.MayWrite && !w.fileNames[filepath.Base(it.abs)]
-	if named.tasks != nil && it.kind == outsideFile && !project.IsProgram(it.abs, it.size) {
+	if named.tasks != nil && (it.kind == outsideFile && !project.IsProgram(it.abs, it.size) || it.why == project.ByParameter) {
 		watched.Tasks = named.tasks.AppendPacked(nil)
 	}
-	if !watched.Copied || !watched.AlwaysInput || named.pinned {
+	if !watched.Copied || !watched.AlwaysInput || named.pinned || len(watched.Tasks) > 0 {
 		w.out.Watched = append(w.out.Watched, watched)
 	}
 }

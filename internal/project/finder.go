@@ -91,8 +91,8 @@ const (
 // inline is the file name of inline source: `python -c`, `run:`.
 const inline = "<text>"
 
-// byParameter is the reason for a file that a parameter names.
-const byParameter = "named with a parameter"
+// ByParameter is the reason for a file that a parameter names.
+const ByParameter = "named with a parameter"
 
 // searchVariables list the directories in which code is looked for.
 var searchVariables = []string{"PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "PERL5LIB", "NODE_PATH", "MATLABPATH", "OCTAVE_PATH"}
@@ -145,11 +145,11 @@ func (f *Finder) Script(text string) {
 
 // ExpandedCommand is Command for words whose placeholders have been replaced.
 // It also adds the files that they name, which the caller has not seen.
-func (f *Finder) ExpandedCommand(words []string) { f.scanCommand(words, f.Base, nil, byParameter) }
+func (f *Finder) ExpandedCommand(words []string) { f.scanCommand(words, f.Base, nil, ByParameter) }
 
 // ExpandedScript is the same for a shell script. Scripts for other programs
 // have no placeholders.
-func (f *Finder) ExpandedScript(text string) { scanShell(f, text, f.Base, "", byParameter, nil) }
+func (f *Finder) ExpandedScript(text string) { scanShell(f, text, f.Base, "", ByParameter, nil) }
 
 // Mention records a word with placeholders, whose literal prefix may be the
 // path of a directory or of something in one. before is the preceding word.

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/volley-batch/volley/internal/provenance"
@@ -149,7 +150,9 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 			v.NewInputs = append(v.NewInputs, path)
 		}
 		reason := fmt.Sprintf("%s %s since job %d", path, what, j.ID)
-		if tasks, err := sharding.ParsePacked(is[path].GetTasks()); err == nil && !tasks.Empty() {
+		// The project's files of different points may include each other, but not one that was not there.
+		mayBeIncluded := was[path] != nil && c.now.hasInput(path) && !filepath.IsAbs(path)
+		if tasks, err := sharding.ParsePacked(is[path].GetTasks()); err == nil && !tasks.Empty() && !mayBeIncluded {
 			v.Stale = append(v.Stale, StaleTasks{tasks, reason})
 		} else {
 			v.Changes = append(v.Changes, reason)
