@@ -32,7 +32,9 @@ const (
 // the job names one (its tasks leave their work there), the declared inputs by
 // path and content, the ranks, whether it is a warm program, the checkpoint of
 // another job that it starts from, and its container image. It does not cover how tasks run: queue, resources, retries, limits.
-func JobIdentity(spec *volleyv1.JobSpec) ID {
+func JobIdentity(spec *volleyv1.JobSpec) ID { return truncateToID(jobDigest(spec)) }
+
+func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	b := appendField(nil, identityVersion)
 	b = append(b, 'c')
 	b = binary.AppendUvarint(b, uint64(len(spec.GetCommand())))
@@ -67,7 +69,7 @@ func JobIdentity(spec *volleyv1.JobSpec) ID {
 	if c := spec.GetContainer(); c != nil {
 		b = appendContainer(append(b, 'o'), c)
 	}
-	return truncateToID(sha256.Sum256(b))
+	return sha256.Sum256(b)
 }
 
 // appendContainer encodes the files that tasks see, and how they are started there. It leaves out the
