@@ -184,7 +184,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			return errors.Join(err, p.stage.Release(prep.inputs))
 		}
 	}
-	if checker := inputcheck.New(ctx, watched, j.Spec); checker != nil {
+	if checker := inputcheck.NewForJob(ctx, watched, j.Spec); checker != nil {
 		prep.inputCheck = checker
 		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
 	}

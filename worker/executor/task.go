@@ -143,11 +143,7 @@ func (t *Task) HasStarted() bool { return t.started.Load() }
 func (t *Task) Sample() tasksample.Task {
 	sample := tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
 	if socket := t.socket.Load(); socket != nil {
-		metric := t.Spec.GetMetric().GetName()
-		sample.Interim = func() tasksample.InterimResult {
-			r := socket.Interim(metric)
-			return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
-		}
+		sample.Reports = socketReports{socket, t.Spec.GetMetric().GetName()}
 	}
 	return sample
 }
@@ -331,4 +327,15 @@ type StartSignal struct {
 	Pending atomic.Bool
 	// Wake must not block.
 	Wake func()
+}
+
+// socketReports gives the sampler what a task has written to its socket.
+type socketReports struct {
+	socket *tasksocket.Socket
+	metric string // the name of the job's metric
+}
+
+func (s socketReports) Interim() tasksample.InterimResult {
+	r := s.socket.Interim(s.metric)
+	return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
 }

@@ -42,9 +42,12 @@ type Checker struct {
 	changed   string // name of the input that the last check found changed; empty: none
 }
 
-// New returns a Checker for those of a job's inputs and watched files that all its tasks read in place;
+// New is NewForJob for a job that watches nothing but its inputs.
+func New(ctx context.Context, inputs []*volleyv1.Input) *Checker { return NewForJob(ctx, inputs, nil) }
+
+// NewForJob returns a Checker for those of a job's inputs and watched files that all its tasks read in place;
 // nil: there are none.
-func New(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.JobSpec) *Checker {
+func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.JobSpec) *Checker {
 	p := spec.GetProvenance()
 	skipped := map[string]bool{} // by name
 	for _, path := range p.GetOutputs() {

@@ -29,8 +29,13 @@ type Task struct {
 	PID int
 	// Saving is nil for a task without checkpoints.
 	Saving *saver.Status
-	// Interim returns what it has reported so far. It is nil for a task without a socket.
-	Interim func() InterimResult
+	// Reports is nil for a task without a socket.
+	Reports InterimSource
+}
+
+// InterimSource returns what a task has reported so far. Implementations must be comparable, as Task is.
+type InterimSource interface {
+	Interim() InterimResult
 }
 
 // waitsForStore says that the task cannot start because the store of its checkpoints does not work.
@@ -151,8 +156,8 @@ func (s *Sampler) measure(tasks []Task, at time.Time) (samples []sample) {
 			memoryMiB: sum.pages*uint64(os.Getpagesize())>>20 + 1,
 		}
 		f.setSaving(t.Saving)
-		if t.Interim != nil {
-			f.interim = t.Interim()
+		if t.Reports != nil {
+			f.interim = t.Reports.Interim()
 		}
 		if g, ok := slices.BinarySearchFunc(gpus, t.Key, func(c gpu.Current, k gpu.Key) int { return compareKeys(c.Task.Key, k) }); ok {
 			f.setGPU(&gpus[g])
