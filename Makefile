@@ -228,8 +228,10 @@ generate-check: generate ## Fail when committed generated code is stale
 	if [ -n "$$new" ]; then echo "generated, not committed:"; echo "$$new"; exit 1; fi
 
 .PHONY: compat-check
-compat-check: $(BUF) ## Fail when the protobuf files break those of the release
-	$(BUF) breaking --against internal/compat/testdata/proto.binpb.gz
+compat-check: $(BUF) ## Fail when the protobuf files break those of a release
+	@set -e; for image in internal/compat/testdata/*/proto.binpb.gz; do \
+		echo "$$image"; $(BUF) breaking --against "$$image"; \
+	done
 
 .PHONY: tidy-check
 tidy-check: ## Fail when a go.mod is not tidy

@@ -33,7 +33,7 @@ type answers struct {
 func openAnswers(t *testing.T, path string) *answers {
 	t.Helper()
 	a := &answers{}
-	if *release != "" {
+	if *recorded != "" {
 		t.Cleanup(func() { a.write(t, path) })
 		return a
 	}
@@ -76,7 +76,7 @@ func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 	// Not by ts.Exec, which would bury a difference under thousands of lines of JSON.
 	cmd := exec.Command(volley, args...)
 	cmd.Dir = ts.MkAbs(".")
-	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "VOLLEY_ADDR"} {
+	for _, name := range []string{"PATH", "HOME", "XDG_CONFIG_HOME", "VOLLEY_ADDR"} {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
 	var printed, notes bytes.Buffer
@@ -93,7 +93,7 @@ func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 		got.Output = nil
 		ts.Check(decodeJSON(out, &got.Output))
 	}
-	if *release != "" {
+	if *recorded != "" {
 		deleteKeys(got.Output, a.ignored)
 		a.list = append(a.list, got)
 		return
@@ -160,8 +160,8 @@ func differences(path string, want, got any) []string {
 
 func TestDifferences(t *testing.T) {
 	t.Parallel()
-	var recorded any
-	if err := decodeJSON([]byte(`{"a": [{"b": 1}], "c": null}`), &recorded); err != nil {
+	var released any
+	if err := decodeJSON([]byte(`{"a": [{"b": 1}], "c": null}`), &released); err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string][]string{
@@ -174,7 +174,7 @@ func TestDifferences(t *testing.T) {
 		if err := decodeJSON([]byte(text), &got); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, differences("", recorded, got)); diff != "" {
+		if diff := cmp.Diff(want, differences("", released, got)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", text, diff)
 		}
 	}

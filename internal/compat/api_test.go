@@ -3,64 +3,261 @@
 package compat
 
 import (
+	"bytes"
 	"compress/gzip"
-	"io"
+	"flag"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"iter"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/gcexportdata"
+	"golang.org/x/tools/go/packages"
 )
 
-// newCall matches a method that was added to a generated gRPC client. Every new call of a service
-// adds one. Only a fake that implements the whole interface without embedding it would notice.
-var newCall = regexp.MustCompile(`^- \w+ServiceClient\.\w+: added$`)
+const module = "github.com/volley-batch/volley"
 
-// TestGoAPI has apidiff compare the packages that other programs import with those of the release.
+var checkout = flag.String("source", "", "record the Go API of the release that is checked out in `folder`")
+
+// guardedPackages has, by release, the patterns of the packages whose API is kept. The packages
+// below sharding, worker and coordinator changed after the first release.
+var guardedPackages = map[string][]string{
+	"64990c2":  {"./client", "./coordinator", "./proto/volley/v1", "./sharding", "./worker"},
+	"a31f7938": {"./..."},
+}
+
+// TestGoAPI has apidiff compare the packages that other programs can import with those of each release.
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
-	for name, pkg := range map[string]string{"client": "./client", "volleyv1": "./proto/volley/v1"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			released := gunzip(t, filepath.Join("testdata", name+".apidiff.gz"))
-			cmd := exec.CommandContext(t.Context(), "go", "tool", "-modfile=internal/tools/go.mod", "apidiff", "-incompatible", released, pkg)
-			cmd.Dir = "../.."
-			cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as the program was built: nothing is compiled again
-			var stderr strings.Builder
-			cmd.Stderr = &stderr
-			out, err := cmd.Output()
-			if err != nil {
-				t.Fatalf("apidiff: %v\n%s", err, &stderr)
-			}
-			for line := range strings.Lines(string(out)) {
-				if line = strings.TrimSpace(line); !newCall.MatchString(line) {
-					t.Error(line)
-				}
+	if *checkout != "" {
+		for release, patterns := range guardedPackages {
+			t.Run(release, func(t *testing.T) {
+				// With NeedDeps the types come from the sources, and the release is not compiled.
+				writeAPI(t, release, loadImportable(t, *checkout, packages.NeedDeps, patterns...))
+			})
+		}
+		return
+	}
+	today := &apidiff.Module{Path: module, Packages: loadImportable(t, "../..", 0, "./...")}
+	for release := range guardedPackages {
+		t.Run(release, func(t *testing.T) {
+			released := &apidiff.Module{Path: module, Packages: readAPI(t, release)}
+			for _, message := range breakingChanges(released, today) {
+				t.Error(message)
 			}
 		})
 	}
 }
 
-// gunzip returns the path of a temporary file with the content.
-func gunzip(t *testing.T, path string) string {
+// breakingChanges returns what apidiff calls incompatible, but for what breaks no program.
+func breakingChanges(released, today *apidiff.Module) (messages []string) {
+	changes := apidiff.ModuleChanges(released, today).Changes
+	// apidiff takes a type that has moved to another package and left an alias for another type.
+	// Its members are compared here, and its two names count as one.
+	var movedNames []string
+	for was, is := range movedTypes(released, today) {
+		changes = append(changes, apidiff.Changes(packageOnlyWith(was, was.Type()), packageOnlyWith(was, is)).Changes...)
+		movedNames = append(movedNames, is.String(), was.Name(), was.Type().String(), was.Name())
+	}
+	withoutMoves := strings.NewReplacer(movedNames...)
+	for _, change := range changes {
+		if !change.Compatible && !isHarmless(change.Message, withoutMoves) {
+			messages = append(messages, change.Message)
+		}
+	}
+	return messages
+}
+
+// movedTypes yields the released types that are now aliases, with the types of other packages that they stand for.
+func movedTypes(released, today *apidiff.Module) iter.Seq2[*types.TypeName, *types.Named] {
+	return func(yield func(*types.TypeName, *types.Named) bool) {
+		for _, old := range released.Packages {
+			i := slices.IndexFunc(today.Packages, func(p *types.Package) bool { return p.Path() == old.Path() })
+			if i < 0 {
+				continue
+			}
+			for _, name := range old.Scope().Names() {
+				was, wasType := old.Scope().Lookup(name).(*types.TypeName)
+				alias, isType := today.Packages[i].Scope().Lookup(name).(*types.TypeName)
+				if !wasType || !isType || !was.Exported() || was.IsAlias() {
+					continue
+				}
+				is, isNamed := types.Unalias(alias.Type()).(*types.Named)
+				if isNamed && is.Obj().Pkg() != alias.Pkg() && !yield(was, is) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// packageOnlyWith returns a package that declares nothing but name, with the fields and methods of members.
+func packageOnlyWith(name *types.TypeName, members types.Type) *types.Package {
+	p := types.NewPackage("moved", "moved")
+	declared := types.NewTypeName(token.NoPos, p, name.Name(), nil)
+	types.NewNamed(declared, members.Underlying(), slices.Collect(members.(*types.Named).Methods()))
+	p.Scope().Insert(declared)
+	return p
+}
+
+var (
+	// newCall matches a method that was added to a generated gRPC client. Every new call of a service
+	// adds one. Only a fake that implements the whole interface without embedding it would notice.
+	newCall = regexp.MustCompile(`\b\w+ServiceClient\.\w+: added$`)
+
+	changedType = regexp.MustCompile(`: changed from (.+) to (.+)$`)
+
+	// internalFolder matches the import path of one of our internal packages, up to its last element.
+	internalFolder = regexp.MustCompile(regexp.QuoteMeta(module) + `/(\w+/)*internal/(\w+/)*`)
+)
+
+// isHarmless reports whether a change that apidiff calls incompatible breaks no program.
+func isHarmless(message string, withoutMoves *strings.Replacer) bool {
+	if m := changedType.FindStringSubmatch(withoutMoves.Replace(message)); m != nil {
+		// An internal package may move: no other module can name its path.
+		return internalFolder.ReplaceAllString(m[1], "internal/") == internalFolder.ReplaceAllString(m[2], "internal/")
+	}
+	return newCall.MatchString(message)
+}
+
+func TestBreakingChanges(t *testing.T) {
+	t.Parallel()
+	const (
+		task  = "type Task struct{ Index int }; func (*Task) Kill() {}"
+		alias = "type Task = q.Task; func Run(*Task) {}"
+	)
+	changedName := regexp.MustCompile(`^(?:\S*/p\.)?([^,:]+)`)
+	released := map[string]*apidiff.Module{
+		"own":      checkSources(t, task+"; func Run(*Task) {}", "other", ""),
+		"internal": checkSources(t, "func Run(*q.Task) {}", "internal/q", task),
+		"public":   checkSources(t, "func Run(*q.Task) {}", "q", task),
+		"client":   checkSources(t, "type JobServiceClient interface{}; type Executor interface{}", "other", ""),
+	}
+	for _, tt := range []struct {
+		name, released string
+		today          *apidiff.Module
+		want           []string // the names that break
+	}{
+		{"removed", "own", checkSources(t, task, "other", ""), []string{"Run"}},
+		{"new parameter", "own", checkSources(t, task+"; func Run(*Task, int) {}", "other", ""), []string{"Run"}},
+		{"moved type", "own", checkSources(t, alias, "q", task), nil},
+		{"moved type without its members", "own", checkSources(t, alias, "q", "type Task struct{}"), []string{"(*Task).Kill", "Task.Index"}},
+		{"moved internal package", "internal", checkSources(t, "func Run(*q.Task) {}", "internal/group/q", task), nil},
+		{"package made internal", "public", checkSources(t, "func Run(*q.Task) {}", "internal/q", task), []string{"Run"}},
+		{
+			"new methods", "client",
+			checkSources(t, "type JobServiceClient interface{ Pause() }; type Executor interface{ Pause() }", "other", ""),
+			[]string{"Executor.Pause"},
+		},
+	} {
+		var got []string
+		for _, message := range breakingChanges(released[tt.released], tt.today) {
+			got = append(got, changedName.FindStringSubmatch(message)[1])
+		}
+		slices.Sort(got)
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", tt.name, diff)
+		}
+	}
+}
+
+// checkSources returns a module with one package p, whose declarations may use those of a package q.
+func checkSources(t *testing.T, p, folderOfQ, q string) *apidiff.Module {
 	t.Helper()
-	f, err := os.Open(path)
+	check := func(folder, source string, imported *types.Package) *types.Package {
+		files := token.NewFileSet()
+		file, err := parser.ParseFile(files, "", source, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		config := types.Config{Importer: onlyImport{imported}, DisableUnusedImportCheck: true}
+		checked, err := config.Check(module+"/"+folder, files, []*ast.File{file}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return checked
+	}
+	imported := check(folderOfQ, "package q; "+q, nil)
+	return &apidiff.Module{Path: module, Packages: []*types.Package{check("p", `package p; import "q"; `+p, imported)}}
+}
+
+type onlyImport struct{ imported *types.Package }
+
+func (i onlyImport) Import(string) (*types.Package, error) { return i.imported, nil }
+
+// loadImportable returns the types of the packages that match, without internal ones and programs.
+func loadImportable(t *testing.T, dir string, mode packages.LoadMode, patterns ...string) []*types.Package {
+	t.Helper()
+	loaded, err := packages.Load(&packages.Config{
+		Context: t.Context(),
+		Dir:     dir,
+		Mode:    mode | packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedTypes,
+		// The platform of the baselines. Without cgo, as the program was built, nothing is compiled again.
+		Env: append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0"),
+	}, patterns...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
-	r, err := gzip.NewReader(f)
+	var importable []*types.Package
+	for _, p := range loaded {
+		if len(p.Errors) > 0 {
+			t.Fatalf("%s: %v", p.PkgPath, p.Errors)
+		}
+		if p.Name == "main" || len(p.GoFiles) == 0 || slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			continue
+		}
+		// `go test` repeats an earlier answer unless a file or folder that the test has looked at changes.
+		if _, err := os.ReadDir(p.Dir); err != nil {
+			t.Fatal(err)
+		}
+		importable = append(importable, p.Types)
+	}
+	return importable
+}
+
+func apiPath(release string) string { return filepath.Join("testdata", release, "api.gz") }
+
+func readAPI(t *testing.T, release string) []*types.Package {
+	t.Helper()
+	compressed, err := os.ReadFile(apiPath(release))
 	if err != nil {
 		t.Fatal(err)
 	}
-	content, err := io.ReadAll(r)
+	r, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err != nil {
 		t.Fatal(err)
 	}
-	plain := filepath.Join(t.TempDir(), "export")
-	if err := os.WriteFile(plain, content, 0o600); err != nil {
+	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
+	if err != nil {
 		t.Fatal(err)
 	}
-	return plain
+	return released
+}
+
+func writeAPI(t *testing.T, release string, released []*types.Package) {
+	t.Helper()
+	var compressed bytes.Buffer
+	w, err := gzip.NewWriterLevel(&compressed, gzip.BestCompression)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// An empty file set leaves out the paths and lines of the sources.
+	if err := gcexportdata.WriteBundle(w, token.NewFileSet(), released); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(apiPath(release), compressed.Bytes(), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }

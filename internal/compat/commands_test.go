@@ -3,8 +3,10 @@
 package compat
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +16,13 @@ import (
 var samples = map[string]string{
 	"bool": "false", "duration": "1h30m", "float64": "0.5", "int": "-1", "int64": "-1", "rate": "600/1m", "string": "text",
 	"stringArray": "a=b", "stringSlice": "a,b", "uint32": "4294967295", "uint64": "18446744073709551615",
+	"boolfunc": "false", "int32": "-1", "number": "8",
+}
+
+// samplesByName are for flags whose type does not say what they take.
+var samplesByName = map[string]string{
+	"--dimension": "tokens=600/1m", "--compute-reservation": "50", "--half-life": "1h30m", "--lose": "1h30m", "--lost-budget": "5%",
+	"--min-run": "1h30m", "--reclaim": "a,b", "--share-decay-seconds": "3600",
 }
 
 type command struct {
@@ -24,24 +33,27 @@ type command struct {
 type commandFlag struct {
 	name, typ string
 	shorthand string // as in "-o", or empty
+	hidden    bool   // accepted, but not in the help
 }
 
-// TestCommands: every command of the release is there, and takes its flags, by name and by
+// TestCommands: every command of a release is there, and takes its flags, by name and by
 // shorthand, with values of their types. Flags are parsed before --help is looked at, so
 // nothing runs.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	for _, c := range readCommands(t) {
+	forEachRelease(t, checkCommands)
+}
+
+func checkCommands(t *testing.T, release string) {
+	t.Helper()
+	for _, c := range readCommands(t, release) {
 		t.Run(c.path, func(t *testing.T) {
 			t.Parallel()
 			args := append(strings.Fields(c.path)[1:], "--help")
 			for _, f := range c.flags {
-				value, ok := samples[f.typ]
-				if !ok {
+				value := cmp.Or(samplesByName[f.name], samples[f.typ])
+				if value == "" {
 					t.Fatalf("%s: no sample of type %s", f.name, f.typ)
-				}
-				if f.name == "--dimension" {
-					value = "tokens=" + value
 				}
 				args = append(args, f.name+"="+value)
 			}
@@ -55,7 +67,9 @@ func TestCommands(t *testing.T) {
 				t.Fatalf("the command is gone:\n%s", out)
 			}
 			for _, f := range c.flags {
-				checkFlag(t, help, f)
+				if !f.hidden {
+					checkFlag(t, help, f)
+				}
 			}
 		})
 	}
@@ -72,14 +86,14 @@ func checkFlag(t *testing.T, help string, f commandFlag) {
 	if f.shorthand != "" && m[1] != f.shorthand {
 		t.Errorf("%s has lost its shorthand %s", f.name, f.shorthand)
 	}
-	if needsValue := m[2] != "" && !strings.Contains(m[2], "[="); needsValue != (f.typ != "bool") {
+	if needsValue := m[2] != "" && !strings.Contains(m[2], "[="); needsValue != !strings.HasPrefix(f.typ, "bool") {
 		t.Errorf("%s was of type %s, and is now: %s", f.name, f.typ, m[0])
 	}
 }
 
-func readCommands(t *testing.T) []command {
+func readCommands(t *testing.T, release string) []command {
 	t.Helper()
-	text, err := os.ReadFile("testdata/commands.txt")
+	text, err := os.ReadFile(filepath.Join("testdata", release, "commands.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,9 +103,10 @@ func readCommands(t *testing.T) []command {
 			list = append(list, command{path: strings.TrimSpace(line)})
 			continue
 		}
+		line, hidden := strings.CutSuffix(line, " hidden\n")
 		words := append(strings.Fields(line), "")
 		c := &list[len(list)-1]
-		c.flags = append(c.flags, commandFlag{name: words[0], typ: words[1], shorthand: words[2]})
+		c.flags = append(c.flags, commandFlag{name: words[0], typ: words[1], shorthand: words[2], hidden: hidden})
 	}
 	return list
 }

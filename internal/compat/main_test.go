@@ -13,7 +13,10 @@ import (
 	"github.com/volley-batch/volley/internal/buildtest"
 )
 
-var release = flag.String("record", "", "run the `program` of a release in place of today's, and record its answers")
+// releases are the commits that today's program is held to. Each has a folder in testdata.
+var releases = []string{"64990c2", "a31f7938"}
+
+var recorded = flag.String("record", "", "run the `program` of a release in place of today's, and record its answers")
 
 // volley is the path of the program under test.
 var volley string
@@ -35,8 +38,8 @@ func run(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	volley = filepath.Join(dir, "volley")
-	if *release != "" {
-		err = os.Symlink(*release, volley)
+	if *recorded != "" {
+		err = os.Symlink(*recorded, volley)
 	} else {
 		err = buildtest.Build(context.Background(), volley, "cmd/volley")
 	}
@@ -44,4 +47,15 @@ func run(m *testing.M) (int, error) {
 		return 0, err
 	}
 	return buildtest.Run(m), nil
+}
+
+// forEachRelease runs a parallel subtest for each release.
+func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
+	t.Helper()
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, release)
+		})
+	}
 }

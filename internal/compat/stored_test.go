@@ -23,32 +23,38 @@ import (
 // storedRoot is where the directories were when the release wrote them.
 const storedRoot = "/tmp/volley-stored-0000000000"
 
-// TestStoredServers starts a coordinator and a worker on directories that the release left
-// when it was killed.
+// TestStoredServers starts a coordinator and a worker on directories that a release left
+// when it was killed. Their journal is raised to today's format.
 func TestStoredServers(t *testing.T) {
 	t.Parallel()
-	runScript(t, "servers")
+	forEachRelease(t, func(t *testing.T, release string) { runScript(t, release, "servers") })
 }
 
 // TestStoredBackup begins a cluster with a backup that the release made.
 func TestStoredBackup(t *testing.T) {
 	t.Parallel()
-	runScript(t, "backup")
+	runScript(t, "64990c2", "backup")
 }
 
-// runScript runs testdata/script/NAME.txt, with the stored directories in $STORED. Beside the
+// TestStoredProject goes on with the work of a project whose .volley has journal format 7.
+func TestStoredProject(t *testing.T) {
+	t.Parallel()
+	runScript(t, "a31f7938", "project")
+}
+
+// runScript runs testdata/RELEASE/script/NAME.txt, with the stored directories in $STORED. Beside the
 // commands of testscript it has those of answers, and `await ARGS…`, which repeats `volley
-// ARGS…` until it succeeds.
-func runScript(t *testing.T, name string) {
+// ARGS…` until it succeeds. The condition [recording] holds while the release runs it.
+func runScript(t *testing.T, release, name string) {
 	t.Helper()
-	answers := openAnswers(t, filepath.Join("testdata", "answers", name+".jsonl"))
-	stored := unpackServers(t)
-	testdata, err := filepath.Abs("testdata")
+	testdata, err := filepath.Abs(filepath.Join("testdata", release))
 	if err != nil {
 		t.Fatal(err)
 	}
+	answers := openAnswers(t, filepath.Join(testdata, "answers", name+".jsonl"))
+	stored := unpackServers(t, filepath.Join(testdata, "servers.tar.gz"))
 	testscript.Run(t, testscript.Params{
-		Files:               []string{filepath.Join("testdata", "script", name+".txt")},
+		Files:               []string{filepath.Join(testdata, "script", name+".txt")},
 		RequireExplicitExec: true,
 		// A command waits for ever for a server that has died. This ends it, and shows the server's log.
 		Deadline: time.Now().Add(waittest.Patience),
@@ -61,6 +67,12 @@ func runScript(t *testing.T, name string) {
 			e.Setenv("VOLLEY_ADDR", porttest.Addr(t))
 			return nil
 		},
+		Condition: func(name string) (bool, error) {
+			if name != "recording" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return *recorded != "", nil
+		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"answer": answers.check,
 			"ignore": answers.ignore,
@@ -72,7 +84,7 @@ func runScript(t *testing.T, name string) {
 }
 
 // unpackServers returns a new folder with the stored directories.
-func unpackServers(t *testing.T) string {
+func unpackServers(t *testing.T, archive string) string {
 	t.Helper()
 	root := fmt.Sprintf("/tmp/volley-stored-%010d", rand.Uint32()) // as long as storedRoot
 	if err := os.Mkdir(root, 0o700); err != nil {
@@ -83,7 +95,7 @@ func unpackServers(t *testing.T) string {
 			t.Error(err)
 		}
 	})
-	if out, err := exec.CommandContext(t.Context(), "tar", "-C", root, "-xzf", "testdata/servers-format6.tar.gz").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "tar", "-C", root, "-xzf", archive).CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v\n%s", err, out)
 	}
 	relocateSpool(t, filepath.Join(root, "worker/supervisor/spool/0000000000000001.spool"), root)

@@ -14,7 +14,7 @@ import (
 
 // TestListFlags writes commands.txt. It belongs into cmd/volley of a release; see README.md.
 func TestListFlags(t *testing.T) {
-	root := (&app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv}).root()
+	root := newRootCommand(newApp())
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	var list strings.Builder
@@ -28,6 +28,9 @@ func TestListFlags(t *testing.T) {
 			line := "  --" + f.Name + " " + f.Value.Type()
 			if f.Shorthand != "" {
 				line += " -" + f.Shorthand
+			}
+			if f.Hidden {
+				line += " hidden"
 			}
 			fmt.Fprintln(&list, line)
 		})
