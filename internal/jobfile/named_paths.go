@@ -221,17 +221,26 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		return // reported when it is hashed
 	}
 	why := "named in " + pn.nameOf(abs)
+	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
 	text := string(src)
 	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(text) {
 		return // another job file, which came with the folder
 	}
 	pn.noteFileNames(text)
 	for line := range strings.Lines(text) {
-		if (!isSettings || !pn.inPlace) && !mayHaveAbsolutePath(line) {
+		if (!isSettings || !pn.inPlace && !isInPlace) && !mayHaveAbsolutePath(line) {
 			continue
 		}
 		for _, name := range project.NamesIn(line, "") {
+			if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
+				continue // a secret may look like a path
+			}
 			pn.addName(name, why, isSettings, nil)
+			if beside := filepath.Join(filepath.Dir(abs), name.Text); isInPlace && !filepath.IsAbs(name.Text) && !dirContains(beside, pn.dir) {
+				if _, err := os.Lstat(beside); err == nil {
+					pn.addName(project.Name{Text: beside, Written: name.Written}, why, false, nil)
+				}
+			}
 		}
 	}
 }
@@ -251,11 +260,11 @@ func (pn *pathNamer) noteFileNames(text string) {
 // mayHaveAbsolutePath is a quick test, since splitting all lines of a large project would take seconds.
 func mayHaveAbsolutePath(line string) bool {
 	for i := range len(line) - 1 {
-		if line[i] == '/' && line[i+1] > ' ' && (i == 0 || strings.IndexByte(" \t\"'=,:[(<>~\\", line[i-1]) >= 0) {
+		if line[i] == '/' && line[i+1] > ' ' && (i == 0 || strings.IndexByte(" \t\"'=,:[(<>~\\", line[i-1]) >= 0 || i > 1 && line[i-2] == '-') {
 			return true
 		}
 	}
-	return strings.Contains(line, "$") && strings.Contains(line, "/")
+	return strings.Contains(line, "/") && strings.ContainsAny(line, "$@") || strings.Contains(line, "HOME") || strings.Contains(line, "~")
 }
 
 // unknownPart matches what is filled in later: variables, placeholders and the verbs of printf.

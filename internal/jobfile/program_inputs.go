@@ -249,6 +249,9 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 	if pi.data != nil {
 		variants = pi.recordVariants(ctx, text)
 	}
+	if table := pi.spec.GetSpace().GetSweep().GetTable(); len(table.GetColumns()) > 0 && !pi.inPlace && strings.Contains(text, "{") {
+		variants = tableVariants(table)
+	}
 	for _, with := range variants {
 		if len(with) == 0 {
 			return
@@ -274,6 +277,21 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 		}
 		f.ExpandedCommand(words)
 	}
+}
+
+// tableVariants returns the values of the first maxVariants points of a table.
+func tableVariants(table *volleyv1.Table) (list []map[string]string) {
+	columns, cells := table.GetColumns(), table.GetCells()
+	for row := range slices.Chunk(cells[:min(len(cells), maxVariants*len(columns))], len(columns)) {
+		with := map[string]string{}
+		for i, cell := range row {
+			if word := sharding.ValueOf(cell).String(); mayBePath(word) {
+				with[columns[i]] = word
+			}
+		}
+		list = append(list, with)
+	}
+	return list
 }
 
 // recordVariants returns the values that each record of a map puts into the

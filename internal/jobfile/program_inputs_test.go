@@ -305,7 +305,7 @@ func TestWholePaths(t *testing.T) {
 	dir := tree(t, map[string]string{
 		"t.py": "import m", "m.py": "", "d.txt": "", "e.txt": "",
 		"home.py": "import os; open(os.path.expanduser('~/x'))", "path.py": "from pathlib import Path\n(Path.home() / 'x').read_text()",
-		"state.py": "open('~/x'); open(os.path.expanduser('~/x')); open(os.path.expanduser('~/x'), 'w')", "beside.py": "open(__file__ + '/../../x'); open('../x')",
+		"state.py": "open('~/x'); open(os.path.expanduser('~/x')); open(os.path.expanduser('~/x'), 'w')", "beside.py": "open(__file__ + '/../../missing-file'); open('../missing-file')",
 	})
 	other := tree(t, map[string]string{"x": "", "run.sh": "", "large": "12345678", "d/1": ""})
 	if err := os.WriteFile(filepath.Join(dir, "o.py"), []byte("open('"+other+"/x'); open('/etc/passwd')"), 0o644); err != nil {

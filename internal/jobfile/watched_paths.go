@@ -142,6 +142,9 @@ func (w *pathWatcher) isShared(path string, info fs.FileInfo) bool {
 func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPath) {
 	name := w.nameOf(abs)
 	matches := project.GlobAll(abs)
+	if len(matches) == 0 && named.expected { // the prefix of several files, as indexes have
+		matches = project.Glob(abs + ".*")
+	}
 	if len(matches) == 0 && !named.expected || !utf8.ValidString(name) || provenance.Ignores(w.out.Ignore, name) {
 		return
 	}
@@ -155,7 +158,7 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 	if top != nil && (w.isLeftOut(abs, top) || !named.pinned && w.isShared(abs, top)) {
 		return
 	}
-	state := provenance.Observe(ctx, matches, w.o.WatchedEntries, func(path string, info fs.FileInfo) bool {
+	state := provenance.Observe(ctx, abs, matches, w.o.WatchedEntries, func(path string, info fs.FileInfo) bool {
 		return w.isLeftOut(path, info) || path != abs && (path == w.dir || path == w.base)
 	})
 	if state.Truncated {
@@ -204,7 +207,7 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	name := sharding.InputName(it.input)
-	state := provenance.Observe(ctx, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
+	state := provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
 		return provenance.Ignores(w.out.Ignore, w.nameOf(path))
 	})
 	watched, named := w.newWatchedPath(it.abs, name, state), cmp.Or(w.paths[it.abs], &namedPath{})

@@ -34,9 +34,14 @@ func TestNamedPathsAreWatched(t *testing.T) {
 		{job: "command: [tool, c.ini]", file: "c.ini", text: "[x]\npath=TOP/a\n", want: "a"},
 		{job: withConfig + "\nworkdir: .", file: "c.yaml", text: "model: ../a\n", want: "a"},
 		{job: python, file: "t.py", text: "load(f'TOP/a/{name}')\nx = root + 'TOP/b'\nOUT = Path('TOP/c')\n", want: "a/* >c"},
+		{job: python, file: "t.py", text: "join(expanduser('~'), 'a')\nos.environ[\"HOME\"] + \"/b\"\nf\"{os.getenv('HOME')}/c\"\n", want: "a b c"},
+		{job: withConfig, file: "c.yaml", text: "root: ${oc.env:HOME}/a\n", want: "a"},
+		{job: python, file: "t.py", text: "import dotenv\ndotenv.load_dotenv()\n", want: "c"},
+		{job: "command: [tool, TOP/set.yaml]", want: "b"},
+		{job: "command: [tool, -ITOP/a, '@TOP/b', -x, TOP/genome]", want: "a b genome"},
 		{job: "command: [Rscript, t.R]", file: "t.R", text: "list.files(\"TOP/a\")\n", want: "a"},
 	} {
-		c := watchCase{files: files{"a/f": "1", "b/f": "1", "c/f": "1", "my data/f": "1"}, job: tt.job}
+		c := watchCase{files: files{"a/f": "1", "b/f": "1", "c/f": "1", "my data/f": "1", "genome.1.bt2": "1", "set.yaml": "train: b", "p/.env": "DATA=TOP/c"}, job: tt.job}
 		if tt.file != "" {
 			c.files["p/"+tt.file] = tt.text
 		}

@@ -22,6 +22,12 @@ type Name struct {
 var (
 	// nameToken matches a quoted string, an operator, or a word with the braces of its variables.
 	nameToken = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|>>?|[+:=;|]|(?:\$?\{[\w.:]+\}|\\ |[^\s"',:=\[\](){}<>;|&` + "`" + `])+`)
+	// belowHome matches what a program or configuration appends to the home directory, in pieces that
+	// pathJoint separates: os.path.join(os.environ["HOME"], "data", "x"), ${oc.env:HOME}/data/x.
+	belowHome = lazyregexp.New(`(?:[^$\w{]HOME|["']~)["']?[\])}]+(?:\s*[,+/]\s*f?["']/?|/)((?:[^\s"',]+["']\s*[,+/]\s*f?["'])*[^\s"',]+)`)
+	pathJoint = lazyregexp.New(`/?["']\s*[,+/]\s*f?["']/?`)
+	// attachedPath matches what stands before a path in one word: -I/include, @arguments.
+	attachedPath = lazyregexp.New(`^(?:-[A-Za-z]|@)(/.*)$|^@(.+)$`)
 	// lineValue matches the unquoted rest of a line after a key or a dash.
 	lineValue = lazyregexp.New(`^\s*(?:- +)?(?:([\w.-]+)\s*[:=]\s*)?([^\s"'\[{].*?)\s*(?:\s#.*)?$`)
 )
@@ -40,6 +46,9 @@ func NamesIn(text, key string) []Name {
 			names = append(names, Name{Text: m[2], Written: isOutputOption(m[1]) || m[1] == "" && isWriteKey(key)})
 		}
 		names = appendTokens(names, line, key)
+		if m := belowHome.FindStringSubmatch(line); m != nil {
+			names = append(names, Name{Text: "~/" + pathJoint.ReplaceAllString(m[1], "/")})
+		}
 	}
 	return names
 }
@@ -62,6 +71,9 @@ func appendTokens(names []Name, line, key string) []Name {
 			key = token
 			continue
 		case key != ">>":
+			if m := attachedPath.FindStringSubmatch(word); m != nil {
+				names = append(names, Name{Text: m[1] + m[2], Written: strings.HasPrefix(word, "-o")})
+			}
 			names = append(names, Name{Text: word, Written: isWriteKey(key), Suffix: key == "+"})
 		}
 		if quoted && key != ">>" && strings.ContainsAny(word, " ,:=") {
@@ -79,9 +91,16 @@ func appendTokens(names []Name, line, key string) []Name {
 // transparentWords may stand between a key and its path: out = Path(f"/x"), add_argument("--out", type=str, default="/x").
 var transparentWords = []string{"Path", "f", "r", "default", "type", "str"}
 
+// otherSettingsFiles are the extensions of configurations that a Finder does not follow.
+var otherSettingsFiles = []string{"args", "config", "env", "gin", "properties", "mk"}
+
+// IsDotenv reports whether a file is one such as .env and .env.local, which may hold secrets.
+func IsDotenv(path string) bool { return strings.HasPrefix(filepath.Base(path)+".", ".env.") }
+
 // IsSettings reports whether a file of this size in bytes is a configuration.
 func IsSettings(path string, size int64) bool {
-	return size <= maxSettings && slices.Contains(settingsFiles, extensionOf(path))
+	extension := extensionOf(path)
+	return size <= maxSettings && (slices.Contains(settingsFiles, extension) || slices.Contains(otherSettingsFiles, extension) || IsDotenv(path))
 }
 
 // IsProgram reports whether a file of this size in bytes is source code, by its name or its `#!` line.

@@ -30,16 +30,13 @@ type State struct {
 	Truncated bool
 }
 
-// Observe looks at files, and at all in folders, also behind links. It leaves out what skip names, and
+// Observe looks at the files and folders that a path or glob stands for, also behind links. It leaves out what skip names, and
 // in folders hidden entries and __pycache__. It visits at most limit entries, always the same ones, and
 // blocks on the disk until ctx ends. What cannot be read is left out, since tasks cannot read it either.
-func Observe(ctx context.Context, paths []string, limit int, skip func(path string, info fs.FileInfo) bool) State {
+func Observe(ctx context.Context, named string, paths []string, limit int, skip func(path string, info fs.FileInfo) bool) State {
 	o := observer{sum: sha256.New(), left: limit, skip: skip}
 	for _, path := range paths {
-		name := ""
-		if len(paths) > 1 {
-			name = filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path))
-		}
+		name, _ := filepath.Rel(named, path) // both are absolute
 		o.visitEntry(ctx, path, name, nil)
 	}
 	if o.Files > 0 {
@@ -66,6 +63,8 @@ func (o *observer) visitEntry(ctx context.Context, path, name string, above []fs
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
 		o.noteChange(info)
+		target, _ := os.Readlink(path)
+		name += " -> " + target
 		info, err = os.Stat(path)
 	}
 	switch {

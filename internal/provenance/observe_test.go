@@ -26,7 +26,7 @@ func TestObserve(t *testing.T) {
 	}
 	dir := filepath.Join(top, "data")
 	observe := func(limit int) State {
-		return Observe(t.Context(), []string{dir}, limit, func(path string, _ fs.FileInfo) bool { return filepath.Ext(path) == ".log" })
+		return Observe(t.Context(), dir, []string{dir}, limit, func(path string, _ fs.FileInfo) bool { return filepath.Ext(path) == ".log" })
 	}
 	write("data/a", "1")
 	write("disk/b", "2")
@@ -38,7 +38,8 @@ func TestObserve(t *testing.T) {
 		changes bool
 	}{
 		{"hidden and skipped files", func() { write("data/.lock", ""); write("data/x.log", "") }, false},
-		{"moved", func() { must(os.Rename(top+"/data", top+"/moved")); must(os.Symlink("moved", dir)) }, false},
+		{"moved", func() { must(os.Rename(dir, top+"/moved")); dir = top + "/moved" }, false},
+		{"reached through a link", func() { must(os.Symlink("moved", top+"/data")); dir = top + "/data" }, true},
 		{"behind a link", func() { write("disk/b", "longer") }, true},
 		{"renamed", func() { must(os.Rename(dir+"/a", dir+"/c")) }, true},
 	} {
