@@ -28,6 +28,9 @@ func printPlanHints(w io.Writer, l *jobfile.Loaded, p *volleyv1.PlanJobResponse)
 		if len(hints) == 0 && isReason && strings.HasPrefix(path.Why, "named in ") {
 			hints = append(hints, fmt.Sprintf("%s is %s; if tasks do not read it, add `reuse: {ignore: [%[1]q]}`", path.Name, path.Why))
 		}
+		if len(hints) == 0 && isReason && p.GetRecords().GetNewRecords() > 0 {
+			hints = append(hints, "if "+path.Name+" has only gained the files of new records, --accept runs just those")
+		}
 	}
 	for _, hint := range hints[:min(len(hints), maxPlanHints)] {
 		fmt.Fprintln(w, render.Clean(hint))
@@ -191,7 +194,7 @@ func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string
 		places = append(places, dir)
 	}
 	for _, w := range other.GetProvenance().GetWatched() {
-		if !w.GetAlwaysInput() {
+		if !w.GetAlwaysInput() && (w.GetMayWrite() || !reads[w.GetPath()]) {
 			places = append(places, provenance.AbsolutePath(other, w.GetPath()))
 			delete(reads, w.GetPath())
 		}

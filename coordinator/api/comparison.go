@@ -44,13 +44,20 @@ func (c *comparison) changesSince(job uint64) string {
 }
 
 // sharesFilesWith reports whether the tasks of an earlier job may have written where those of the new one write.
-func (c *comparison) sharesFilesWith(earlier *volleyv1.JobSpec) bool {
+func (c *comparison) sharesFilesWith(j *earlierJob) bool {
+	earlier := j.spec
 	if c.spec.GetWorkdir() != "" && reuse.WorkdirAfterMove(earlier, c.spec) == c.spec.GetWorkdir() {
 		return true
 	}
 	p := c.spec.GetProvenance()
-	return sameCommand(c.spec, earlier) && (len(p.GetOutputs()) > 0 ||
+	return j.verdict.WroteOutputs || sameCommand(c.spec, earlier) && (len(p.GetOutputs()) > 0 ||
 		slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }))
+}
+
+// writesSameFilesAs reports whether a point of a job that shares files with the new one has written those that
+// it would write now.
+func (c *comparison) writesSameFilesAs(j *earlierJob) bool {
+	return j.verdict.WroteOutputs || sameCommand(c.spec, j.spec)
 }
 
 // overwrittenReason is the reason of a plan for results whose files are gone, with their number.

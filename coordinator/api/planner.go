@@ -61,6 +61,10 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 	if err != nil {
 		return nil, err
 	}
+	if forSubmit {
+		defer markWrittenByDependencies(now.facts)
+	}
+	defer noteLaterWriter(out, now, jobs)
 	if len(jobs) == 0 {
 		out.response.NewPoints = p.size()
 		out.explain(reasonNew, 0, p.size())
@@ -158,6 +162,8 @@ func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, ou
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, who, now.spec.GetName())
 		now.facts = newJobFacts(st, who, now.spec)
+		now.facts.Size = now.size()
+		out.response.Hints = dependencyWarnings(st, who, now.facts)
 		var facts []*reuse.Job
 		for _, id := range comparableJobs(st, who, now.spec.GetName()) {
 			j := st.Job(id)
@@ -476,11 +482,11 @@ func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *compa
 	finishedBy := map[sharding.ID]uint64{} // the last job of the same command that finished a point
 	left := uint64(maxReuse)               // points that may still be compared
 	for _, e := range before {
-		if e.program == now.program || !now.sharesFilesWith(e.spec) || e.runs[0].job < oldest {
+		if e.program == now.program || !now.sharesFilesWith(now.earlier[e.runs[0].job]) || e.runs[0].job < oldest {
 			continue
 		}
 		newest = max(newest, e.runs[0].job)
-		if !sameCommand(now.spec, e.spec) || now.spec.GetMultiNode() != nil || now.size() > maxReuse || e.size > left {
+		if !now.writesSameFilesAs(now.earlier[e.runs[0].job]) || now.spec.GetMultiNode() != nil || now.size() > maxReuse || e.size > left {
 			continue
 		}
 		left -= e.size
@@ -506,6 +512,25 @@ func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *compa
 		p.response.Reasons = append(p.response.Reasons, mayBeOverwritten(newest))
 	}
 	return nil
+}
+
+// noteLaterWriter warns if results are taken from before a job that has run other points or records, and
+// written to the same place: their files may have the same names.
+func noteLaterWriter(p *plan, now *comparison, jobs []*earlierJob) {
+	i := slices.IndexFunc(jobs, func(j *earlierJob) bool {
+		return j.verdict.Same && j.facts.Started != reuse.Never && (j.verdict.WroteOutputs || now.spec.GetWorkdir() != "")
+	})
+	if i < 0 || !jobs[i].succeeded {
+		return
+	}
+	isOlder := len(p.reuse) > 0 && oldestJob(p.reuse) < jobs[i].id
+	if p.records != nil {
+		isOlder = isOlder || slices.ContainsFunc(p.records.rows, func(s rowSource) bool { return s.job < jobs[i].id })
+	}
+	if isOlder {
+		p.response.Hints = append(p.response.Hints, fmt.Sprintf(
+			"job %d has since run other values with the same workdir or outputs; if their files have the same names, use --fresh", jobs[i].id))
+	}
 }
 
 func mayBeOverwritten(job uint64) string {

@@ -45,7 +45,7 @@ func checkProvenance(spec *volleyv1.JobSpec) error {
 func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	counts := j.Counts()
 	facts := &reuse.Job{
-		ID: j.ID, Spec: j.Spec, Created: j.Created, Succeeded: j.State() == succeeded,
+		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.State() == succeeded,
 		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
 	}
 	facts.Started, facts.Stopped = timesOf(j)
@@ -144,7 +144,16 @@ func completeProvenance(ctx context.Context, eng Engine, spec *volleyv1.JobSpec)
 		return err
 	}
 	p.Outputs = reuse.FindOutputs(now, earlier)
+	markWrittenByDependencies(now)
 	return nil
+}
+
+// markWrittenByDependencies tells workers which files of a new job are expected to change before it starts.
+// It comes after all comparisons, to which MayWrite means the job's own writing.
+func markWrittenByDependencies(now *reuse.Job) {
+	for _, w := range now.Spec.GetProvenance().GetWatched() {
+		w.MayWrite = w.GetMayWrite() || w.FileSize != nil && !w.GetCopied() && now.MayBeWrittenByDependency(w.GetPath())
+	}
 }
 
 // judgeEarlierJobs returns those jobs of a name that are of the new job's project, each with its verdict.

@@ -106,7 +106,7 @@ func (p jobPair) discardEqualPieces(old, now *sharding.Bitmap) {
 }
 
 func (m *recordMatcher) matchJob(ctx context.Context, j *earlierJob) error {
-	spec, was, is := m.now.spec, dataOf(j.spec), dataOf(m.now.spec)
+	was, is := dataOf(j.spec), dataOf(m.now.spec)
 	kind := commonIdentities(was, is)
 	if len(kind.of(was)) == 0 || len(kind.of(is)) == 0 {
 		return nil // a table and files
@@ -114,12 +114,12 @@ func (m *recordMatcher) matchJob(ctx context.Context, j *earlierJob) error {
 	pair := jobPair{newIdentityReader(ctx, m.blobs, kind.of(was)), newIdentityReader(ctx, m.blobs, kind.of(is))}
 	defer func() { m.recordsRead += pair.old.recordsRead + pair.now.recordsRead }()
 	sameProgram := m.now.keepDone || j.program == m.now.program
-	sharesFiles := m.now.sharesFilesWith(j.spec)
+	sharesFiles := m.now.sharesFilesWith(j)
 	if !sameProgram {
 		if sharesFiles {
 			m.otherProgram = max(m.otherProgram, j.id)
 		}
-		if err := m.markChanged(pair, was.GetRecords()); err != nil || !sharesFiles || !sameCommand(spec, j.spec) {
+		if err := m.markChanged(pair, was.GetRecords()); err != nil || !sharesFiles || !m.now.writesSameFilesAs(j) {
 			return err
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -92,6 +94,37 @@ func producerOf(st *state.State, j *state.Job, i uint64) (producer state.TaskRef
 		return state.TaskRef{Job: j.ID, Index: i}, reuse.Never
 	}
 	return state.TaskRef{Job: j.ID, Index: i}, j.Created + after
+}
+
+// dependencyWarnings names the dependencies of a new job that are of another project, and those, direct or not,
+// that were computed before a job on which they depend was run again.
+func dependencyWarnings(st *state.State, who caller, now *reuse.Job) (warnings []string) {
+	var open []uint64
+	for _, d := range now.Dependencies {
+		open = append(open, d.ID)
+		isNamed := slices.ContainsFunc(now.Spec.GetDependsOn(), func(named *volleyv1.Dependency) bool { return named.GetJobId() == d.Spec.GetName() })
+		if isNamed && now.Spec.GetProvenance() != nil && who.owns(st.Job(d.ID)) && !provenance.SameProject(d.Spec, now.Spec) {
+			warnings = append(warnings, fmt.Sprintf("%s is job %d, from the folder %s", d.Spec.GetName(), d.ID, d.Spec.GetSubmitDir()))
+		}
+	}
+	seen := map[uint64]bool{}
+	for ; len(open) > 0 && len(seen) < maxDependents; open = open[1:] {
+		j := st.Job(open[0])
+		if j == nil || seen[j.ID] || !who.owns(j) {
+			continue
+		}
+		seen[j.ID] = true
+		had := factsOf(st, j)
+		for _, d := range newJobFacts(st, who, &volleyv1.JobSpec{
+			DependsOn: j.Spec.GetDependsOn(), SubmitDir: j.Spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: j.Spec.GetProvenance().GetProject()},
+		}).Dependencies {
+			if open = append(open, d.ID); had.KnowsDependencies() && !had.HadResultsOf(d) {
+				warnings = append(warnings, fmt.Sprintf("warning: %s (job %d) is older than the results of %s (job %d), on which it depends: run %[1]s first",
+					j.Name(), j.ID, d.Spec.GetName(), d.ID))
+			}
+		}
+	}
+	return warnings
 }
 
 // taskPairs are count tasks of the new job from first on, and as many of an earlier job from fromFirst on.

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,12 +55,10 @@ func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.Job
 	for _, w := range p.GetWatched() {
 		skipped[w.GetPath()] = skipped[w.GetPath()] || w.GetMayWrite()
 	}
-	// A dependency may have written them after the submit. The coordinator tells that by their times.
-	asFound := slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending)
 	c := &Checker{ctx: ctx}
 	add := func(name string, in *volleyv1.Input) {
 		if !skipped[name] && !provenance.Ignores(p.GetIgnore(), name) {
-			c.files, skipped[name] = append(c.files, file{name: name, in: in, asFound: asFound}), true
+			c.files, skipped[name] = append(c.files, file{name: name, in: in}), true
 		}
 	}
 	for _, in := range inputs {
@@ -127,11 +124,9 @@ func (c *Checker) check() {
 
 type file struct {
 	name string
-	// asFound says that the file counts as it is at the first check, not as it was submitted.
-	asFound bool
-	in      *volleyv1.Input
-	info    fs.FileInfo // when it was last read; nil: never
-	same    bool        // its content was as submitted then
+	in   *volleyv1.Input
+	info fs.FileInfo // when it was last read; nil: never
+	same bool        // its content was as submitted then
 }
 
 // isUnchanged reports whether the file is as it was submitted. An unreadable file counts as unchanged.
@@ -141,8 +136,7 @@ func (f *file) isUnchanged() bool {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	if f.info == nil || !os.SameFile(info, f.info) || info.Size() != f.info.Size() || !info.ModTime().Equal(f.info.ModTime()) {
-		f.same = f.asFound && f.info == nil || f.matchesDigest(info)
-		f.info = info
+		f.info, f.same = info, f.matchesDigest(info)
 	}
 	return f.same
 }

@@ -24,6 +24,8 @@ type Verdict struct {
 	Stale []StaleTasks
 	// OwnResultsOnly says that the results which the job has reused come from another state than its own.
 	OwnResultsOnly bool
+	// WroteOutputs says that the job was the last to write to an output of the new one.
+	WroteOutputs bool
 	// Accepted says that the user has declared the job's differences to be of no account.
 	Accepted bool
 	// Hints say for users which changes were in doubt.
@@ -74,6 +76,7 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 			olderDiffers = olderDiffers || c.differsByNewRule(j, v)
 		}
 	}
+	markOverwritten(now, earlier, verdicts)
 	return verdicts
 }
 
@@ -182,7 +185,8 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 		return bytes.Equal(was.GetDigest(), is.GetDigest()) && (was != nil || len(is.GetDigest()) == 0)
 	}
 	isFolder := is.FileSize == nil
-	lacksRecord := was == nil && !c.now.hasInput(path) && (!j.recordsLike(c.now) || is.GetAlwaysInput())
+	lacksRecord := was == nil && !c.now.hasInput(path) && (!j.recordsLike(c.now) || is.GetAlwaysInput()) ||
+		was == nil && j.Spec.GetProvenance() == nil && !is.GetCopied() // older clients found fewer inputs
 	hasOtherRecord := was != nil && isFolder && !j.recordsLike(c.now) && j.Spec.GetProvenance() != nil && !bytes.Equal(was.GetDigest(), is.GetDigest())
 	if lacksRecord || hasOtherRecord {
 		return c.isUnchangedByTime(j, is, v)

@@ -63,7 +63,8 @@ func TestCompare(t *testing.T) {
 		{"swapped for an old folder", []*Job{ran(1, 100, folder("a", 50, 50))}, ran(0, 200, folder("b", 1, 1)), "-", ""},
 		{"removed", []*Job{ran(1, 100, folder("a", 1, 1))}, ran(0, 200, folder("", 0, 0)), "-", ""},
 		{"filled afterwards", []*Job{ran(1, 100, folder("", 0, 0))}, ran(0, 200, folder("a", 150, 150)), "-", ""},
-		{"filled while it ran", []*Job{ran(1, 100, folder("", 0, 0))}, ran(0, 200, folder("a", 112, 118)), "+", ""},
+		{"filled while it ran", []*Job{ran(1, 100, folder("", 0, 0))}, ran(0, 200, folder("a", 112, 118)), "+", "watch"},
+		{"--out, filled while it ran", []*Job{ran(1, 100, folder("", 0, 0))}, ran(0, 200, mayWrite(folder("a", 112, 118))), "+", ""},
 		{"an output that others add to", []*Job{ran(1, 100, folder("", 0, 0))}, ran(0, 200, folder("a", 112, 150)), "+", "watch"},
 		{"old files in --out, overwritten", []*Job{ran(1, 100, mayWrite(folder("a", 1, 1)))}, ran(0, 200, mayWrite(folder("b", 1, 115))), "+", "watch"},
 		{"--results that another job fills", []*Job{ran(1, 100, mayWrite(folder("a", 1, 1)))}, ran(0, 200, mayWrite(folder("b", 1, 150))), "-", ""},
@@ -84,7 +85,7 @@ func TestCompare(t *testing.T) {
 		},
 		{"no record, untouched", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 1, 1)), "+", ""},
 		{"no record, edited afterwards", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 1, 150)), "-", ""},
-		{"no record, its own output", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 112, 118)), "+", ""},
+		{"no record, its own output", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 112, 118)), "+", "watch"},
 		{
 			"no record, reused what was stale",
 			[]*Job{unrecorded(reused(ran(2, 200))), unrecorded(ran(1, 100))},

@@ -22,6 +22,8 @@ const Never = math.MaxInt64
 type Job struct {
 	ID   uint64
 	Spec *volleyv1.JobSpec
+	// Size is the number of tasks.
+	Size uint64
 	// Started and Stopped are Never until then.
 	Created, Started, Stopped int64
 	Succeeded                 bool
@@ -73,16 +75,45 @@ func (j *Job) earliestStart() int64 {
 
 // mayHaveWritten reports whether a task of the job may have changed a path at that time.
 func (j *Job) mayHaveWritten(path string, at int64) bool {
+	return j.wasRunning(at) && !j.dependencyMayHaveWritten(path, at)
+}
+
+// wasRunning reports whether a task of the job may have run at the time that a file system has noted.
+func (j *Job) wasRunning(at int64) bool {
 	start := j.earliestStart()
 	if j.Spec.GetProvenance() != nil && start != Never { // it has recorded what was there before
 		start -= fileClockTickMS
 	}
-	return start < at && at <= j.Stopped && !j.dependencyMayHaveWritten(path, at)
+	return start < at && at <= j.Stopped
 }
 
 // hasMade reports whether a path had no files at the job's submit, and got its oldest while the job ran.
 func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
-	return len(w.GetDigest()) > 0 && j.mayHaveWritten(w.GetPath(), w.GetCreatedAt()) && len(j.recordedPaths()[w.GetPath()].GetDigest()) == 0
+	at := w.GetCreatedAt()
+	if len(w.GetDigest()) == 0 || !j.wasRunning(at) || len(j.recordedPaths()[w.GetPath()].GetDigest()) > 0 {
+		return false
+	}
+	// Beside a dependency, what all tasks name is the job's unless it was there before the first began.
+	return !j.dependencyMayHaveWritten(w.GetPath(), at) || j.pairsTasks() && len(w.GetTasks()) == 0 && at >= j.Started
+}
+
+// MayBeWrittenByDependency reports whether a dependency that has yet to end may write a path of the job.
+func (j *Job) MayBeWrittenByDependency(path string) bool {
+	abs := provenance.AbsolutePath(j.Spec, path)
+	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
+		if d.CompleteAt != Never {
+			return false
+		}
+		p, written := d.Spec.GetProvenance(), d.Spec.GetWorkdir() != "" && provenance.IsWithin(abs, d.Spec.GetWorkdir())
+		for _, w := range p.GetWatched() {
+			named := provenance.AbsolutePath(d.Spec, w.GetPath())
+			if provenance.Ignores([]string{named}, abs) && (w.GetMayWrite() || len(w.GetDigest()) == 0 || slices.Contains(p.GetOutputs(), w.GetPath())) {
+				return true
+			}
+			written = written && named != abs
+		}
+		return written
+	})
 }
 
 // dependentHasMade is hasMade for the job's dependents that name the path.

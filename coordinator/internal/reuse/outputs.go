@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // FindOutputs returns the watched paths of a new job that earlier jobs or their dependents have made. earlier are those of
@@ -48,8 +49,8 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// OutputHints names the first output that is gone, and the first that has changed while no job ran.
-// Neither runs a task again, which the user may expect.
+// OutputHints names the first output that is gone, and the first that has changed while no job ran, or is
+// taken for one by its time alone. None of that runs a task again, which the user may expect.
 func OutputHints(now *Job, earlier []*Job) (hints []string) {
 	var gone, changed bool
 	for _, path := range now.Spec.GetProvenance().GetOutputs() {
@@ -59,11 +60,41 @@ func OutputHints(now *Job, earlier []*Job) (hints []string) {
 				hints = append(hints, path+", which this job has written, is gone: --fresh runs the job again")
 			}
 			gone = true
-		case !changed && !anyMayHaveWritten(earlier, w) && !anyDependentHasWritten(earlier, w) && isNewsTo(earlier[0], w):
-			hints, changed = append(hints, watchHint(w, "was made by this job, and its change since then runs no task again")), true
+		case changed || !isNewsTo(earlier[0], w) || anyDependentHasWritten(earlier, w):
+		case !slices.ContainsFunc(earlier, func(j *Job) bool { return j.wasRunning(w.GetChangedAt()) }):
+			hints, changed = append(hints, watchHint(w, "counts as an output of this job, so its change runs no task again")), true
+		case !w.GetMayWrite() && w.FileSize == nil && !slices.Contains(earlier[0].Spec.GetProvenance().GetOutputs(), path):
+			hints, changed = append(hints, watchHint(w, "got its first files while the job ran, and counts as its output")), true
 		}
 	}
 	return hints
+}
+
+// markOverwritten notes which jobs have written the outputs last. What only one task names has then lost
+// the results of older jobs, if it is a file or named for that task alone.
+func markOverwritten(now *Job, earlier []*Job, verdicts []Verdict) {
+	outputs := setOf(now.Spec.GetProvenance().GetOutputs())
+	for _, w := range now.Spec.GetProvenance().GetWatched() {
+		if len(w.GetDigest()) == 0 || !outputs[w.GetPath()] && !w.GetMayWrite() {
+			continue
+		}
+		last := slices.IndexFunc(earlier, func(j *Job) bool {
+			return j.recordedPaths()[w.GetPath()] != nil && j.mayHaveWritten(w.GetPath(), w.GetChangedAt())
+		})
+		if last < 0 {
+			continue
+		}
+		verdicts[last].WroteOutputs = true
+		tasks, _ := sharding.ParsePacked(w.GetTasks()) // checked at the submit
+		if now.Size == 1 && w.FileSize != nil && now.Spec.GetSpace().GetMap() == nil {
+			tasks.Add(0)
+		}
+		for i := last + 1; i < len(earlier) && tasks.Len() == 1; i++ {
+			if v := &verdicts[i]; v.Same && !v.Accepted {
+				v.Stale = append(slices.Clip(v.Stale), StaleTasks{tasks, fmt.Sprintf("job %d has overwritten %s", earlier[last].ID, w.GetPath())})
+			}
+		}
+	}
 }
 
 // isNewsTo reports whether a path has changed since the submit of a job.
