@@ -80,6 +80,10 @@
 //
 // # Several owners
 //
+// Owners are in the order of their past use plus what they hold now, as if that went on for twelve more hours, so
+// that those who wait together get equal parts. While at most one user waits, new use counts a quarter: filling
+// an idle cluster costs little.
+//
 // If several owners wait, fairTurns gives the turns. The first in line is granted slots until it is
 // behind the next, and at once its weight's part of a worker's free slots. The first for CPUs and the first
 // for GPUs are compared by their parts of the cluster. Each of the first two owners that find no room
@@ -88,10 +92,19 @@
 //
 // A kept worker is open to whoever is ahead, which would starve larger tasks among owners who are level. So if smaller
 // tasks wait, the first in line gets a drain instead: its worker empties until the task starts, see drainer. For a large
-// task that is the worker which is expected to be free soonest, and its gaps are backfilled. During a half-life, a large
-// task whose owner has nothing running and no drain gets room before those with drains, so it mostly follows its
-// owner's last one. For a day after such a drain, quickWorkers get the shortest tasks, so that the next one is short.
-// A sweep of which no task has ended passes neither those tasks nor the large one, even if its owner has nothing running.
+// task, one of more than a fifth of a node, that is the worker which is expected to be free soonest. Others get what
+// the task does not need, and its gaps are backfilled. During the first half-life, newcomers who are ahead may start
+// one task there; of an array of more than 32 tasks without GPUs, only once one has ended or the drain's owner has
+// something running.
+//
+// Few workers drain at once. A large task that would take its owner beyond an equal part first waits up to a half-life
+// for the room of another. During a half-life, a large task whose owner has nothing running and no drain gets room
+// before those with drains, so it mostly follows its owner's last one.
+//
+// For a day after a drain for a large task without GPUs, one worker in five, at most three, gets the shortest tasks by
+// measured durations, so that the next drain is short (quickWorkers). That can give their owner one and a half equal
+// parts. They pass nobody who needs just those workers, and no newcomer, except one with more than 32 tasks of which
+// none has ended: those start elsewhere.
 //
 // A backlog holds slots beyond the end of a task, so backlogClaims tops a lease up only if its owner would
 // get a slot back that it gave up a backlog's time ago, or ten if it has other slots too: so owners who are level
@@ -102,7 +115,12 @@
 // With SharePolicy.compute_reservation, classes without GPUs are held back while the reserve is all that is
 // free, unless their group holds nothing.
 //
-// # Pools
+// # Quotas and pools
+//
+// While a job waits for room, smaller tasks may use its quota, unless that room is expected within 5 minutes. Once it
+// has room, the quota is kept for it as they end, and its workers wait up to an hour for that; if that was too short,
+// longer the next time. What an exclusive task or a share of a GPU counts depends on the node (with GPUs of several
+// sizes, on the smallest that would do), so they wait for a node on which they fit into what is left.
 //
 // The limit of a pool is one more bound beside the quotas of a job, so the quotaKeeper keeps it, and preemption
 // frees it. All code that looks for room handles a job in one pool. A job whose queue has several is passed to it
@@ -125,21 +143,24 @@
 //
 // # Preemption
 //
-// After a full plan the preemptor goes through the classes that still wait, in their order: those of
-// a tier above 0, and those whose owner has long had less than half of an equal part of a pool that
-// reclaims (poolUse). For each task, or for all nodes of a multi-node job, a victimSearch finds the
-// worker on which the lowest tier, and of that the least unsaved work, makes room, within the
-// preemptionBounds. A long grace counts against a victim, see stopOrder. For a job at a quota, quotaHolders first chooses victims that hold it. Room that stops
-// under way will free counts first, and tasks that have not started are only taken back. The search is
-// greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks
-// it settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
+// After a full plan the preemptor goes through the classes that still wait, in their order: those of a tier above 0,
+// and those whose owner has long had less than half of an equal part of a pool that reclaims (poolUse). For each
+// task, or for all nodes of a multi-node job, a victimSearch finds the worker on which the lowest tier, and of that
+// the least unsaved work, makes room, within the preemptionBounds. The work of a multi-node job is the sum over its
+// ranks. Within a tier, a grace of up to 30 s goes first, or else the shortest; one above 5 minutes goes last,
+// whatever the tier (stopOrder). For a job at a quota, quotaHolders first chooses victims that hold it, on any node.
+// A compute reservation binds all tiers, so enough is stopped that the reserve stays free. Room that stops under way
+// will free counts first, and tasks that have not started are only taken back. The search is greedy: no victim of its
+// choice could be spared, but a cheaper choice may exist. After 50,000 running tasks it settles for the cheapest so
+// far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
 //
 // With the Preempt entries goes a KeepRoom entry. It closes the worker to all classes, and
 // keptRoomGranter gives the room to the job as it comes free. quotaKeeper keeps the quota that it will take.
 // That is in the state, so the next leader goes on with it. A stop is in vain only if the job is cancelled,
 // has its quota lowered, or finds room elsewhere first, or if the worker goes away.
 //
-// There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves
-// nobody with so little that they could reclaim. Without waiting work of a higher tier and without such
+// There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves nobody with
+// less than half of an equal part, with which they could reclaim. So a task or multi-node job that is all its owner
+// has in the pool is never reclaimed, even if it is elastic. Without waiting work of a higher tier and without such
 // pools no task is looked at. Otherwise searches pause in proportion to what they have visited.
 package scheduler

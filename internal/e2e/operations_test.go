@@ -85,6 +85,7 @@ func readOperations(t *testing.T) (parts []section) {
 					t.Errorf("%s:%d: nothing runs %q: write it with a prompt, or give a reason in notRun", operations, b.line, l)
 				}
 			}
+		case "mermaid": // a picture, not a file
 		default:
 			p.files = append(p.files, b)
 		}
