@@ -198,6 +198,14 @@ aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 uv: ## Install uv for the tests, into .bin
 	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt) || echo 'the test of uv is left out'
 
+# termtosvg stops at the end of its input, so it reads a pipe that stays open and empty.
+.PHONY: recording
+recording: build examples ## Record the README's run again, as docs/recording/sweep.svg
+	@$(call install-python,.bin/recording,docs/recording/requirements.txt)
+	@rm -f .bin/recording/input && mkfifo .bin/recording/input
+	TERM=xterm-256color NO_COLOR= .bin/recording/bin/termtosvg docs/recording/sweep.svg --command 'sh docs/recording/session.sh' \
+		--screen-geometry 90x22 --template window_frame --min-frame-duration 1000 --loop-delay 5000 <>.bin/recording/input
+
 .PHONY: aws-pipelines
 aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
 	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/with-$$p/requirements.txt); done
