@@ -71,7 +71,7 @@ func (r *reader) checkState() {
 		}
 		for _, name := range names {
 			seen++
-			if !regexp.MustCompile(`(?m)^ *([a-z]+, )?` + regexp.QuoteMeta(path.Base(name)) + `\b`).MatchString(table) {
+			if !regexp.MustCompile(`(?m)^ *([A-Za-z]+, )?` + regexp.QuoteMeta(path.Base(name)) + `\b`).MatchString(table) {
 				r.t.Errorf("ARCHITECTURE.md does not say what .volley/%s is", name)
 			}
 		}
