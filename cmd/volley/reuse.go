@@ -25,7 +25,7 @@ func printPlanHints(w io.Writer, l *jobfile.Loaded, p *volleyv1.PlanJobResponse)
 	hints := p.GetHints()
 	for _, path := range l.Watched { // a configuration may be shared with other jobs, and name their outputs
 		isReason := slices.ContainsFunc(p.GetReasons(), func(reason string) bool { return strings.HasPrefix(reason, path.Name+" ") })
-		if len(hints) == 0 && isReason && strings.HasPrefix(path.Why, "named in ") {
+		if len(hints) == 0 && isReason && path.Folder && strings.HasPrefix(path.Why, "named in ") {
 			hints = append(hints, fmt.Sprintf("%s is %s; if tasks do not read it, add `reuse: {ignore: [%[1]q]}`", path.Name, path.Why))
 		}
 		if len(hints) == 0 && isReason && p.GetRecords().GetNewRecords() > 0 {

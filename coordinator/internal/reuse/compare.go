@@ -140,7 +140,11 @@ func (c *comparer) differsByNewRule(j *Job, v *Verdict) bool {
 // comparePaths must be called with each earlier job in turn.
 func (c *comparer) comparePaths(j *Job) (v Verdict) {
 	is, was := c.now.recordedPaths(), j.recordedPaths()
+	made := setOf(j.Spec.GetProvenance().GetOutputs())
 	for _, path := range c.names {
+		// What the job did not watch says nothing about the results that it has reused.
+		wasUnwatched := made[path] || was[path] == nil && j.Spec.GetProvenance() != nil && len(is[path].GetTasks()) == 0
+		v.OwnResultsOnly = v.OwnResultsOnly || wasUnwatched && j.Reuses && is[path].GetChangedAt() > c.earlier[len(c.earlier)-1].Created
 		if c.isUnchanged(j, is[path], &v) {
 			continue
 		}
@@ -162,7 +166,6 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 		}
 	}
 	var gone []string
-	made := setOf(j.Spec.GetProvenance().GetOutputs())
 	for path, w := range was {
 		if is[path] != nil || len(w.GetDigest()) == 0 || len(w.GetTasks()) > 0 || made[path] || c.isLeftOut(path) {
 			continue

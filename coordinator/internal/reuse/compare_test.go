@@ -22,6 +22,8 @@ func folder(content string, created, changed int64) *path {
 
 func mayWrite(w *path) *path { w.MayWrite = true; return w }
 
+func alwaysInput(w *path) *path { w.AlwaysInput = true; return w }
+
 // ran is a job that was submitted at a time, started 10 s and succeeded 20 s later.
 func ran(id uint64, at int64, watched ...*path) *Job {
 	return &Job{
@@ -82,6 +84,11 @@ func TestCompare(t *testing.T) {
 			"restored, but the job had read the edit",
 			[]*Job{ran(2, 200, folder("b", 1, 105)), ran(1, 100, folder("a", 1, 1))},
 			ran(0, 300, folder("a", 1, 250)), "--", "",
+		},
+		{
+			"watched only now, and edited before it was reused",
+			[]*Job{reused(ran(2, 200)), ran(1, 100)},
+			ran(0, 300, alwaysInput(folder("a", 1, 150))), "o-", "",
 		},
 		{"no record, untouched", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 1, 1)), "+", ""},
 		{"no record, edited afterwards", []*Job{unrecorded(ran(1, 100))}, ran(0, 200, folder("a", 1, 150)), "-", ""},
