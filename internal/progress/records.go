@@ -3,8 +3,10 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -106,9 +108,43 @@ var (
 	nextRemark    = lazyregexp.New(`\)( and \d+ more)?; `)
 )
 
-// onlyNamesSkippedRecords reports whether a remark says nothing that FailedRecords does not.
-func onlyNamesSkippedRecords(g *volleyv1.FailureGroup) bool {
-	return skippedRemark.MatchString(g.GetReason()) && !nextRemark.MatchString(g.GetReason())
+// restartRemark begins a worker's remark on a warm program that has ended, as it does over a bad record.
+const restartRemark = "the warm program was started again"
+
+// currentRemarks returns the remarks without what they say of skipped records. That is as old as the task,
+// which may be reused: FailedRecords names the records that are still skipped.
+func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
+	if records := r.Job.GetRecords(); records == nil || records.GetFailed() > 0 && len(r.FailedRecords) == 0 {
+		return r.Remarks
+	}
+	byReason := map[string]*volleyv1.FailureGroup{}
+	for _, g := range r.Remarks {
+		reason := withoutSkippedRecords(g.GetReason())
+		if same := byReason[reason]; same != nil {
+			same.Count += g.GetCount()
+		} else if reason != "" {
+			byReason[reason] = &volleyv1.FailureGroup{Count: g.GetCount(), Reason: reason, Examples: g.GetExamples()}
+			list = append(list, byReason[reason])
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
+	return list
+}
+
+// withoutSkippedRecords removes from a task's remarks the list of skipped records, and the restarts they caused.
+func withoutSkippedRecords(reason string) string {
+	if !skippedRemark.MatchString(reason) {
+		return reason
+	}
+	isClosed := func(s string) bool { return strings.Count(s, "(") <= strings.Count(s, ")") }
+	for _, at := range nextRemark.FindAllStringIndex(reason, -1) {
+		// An error may have "); " in it, or have been cut short within brackets.
+		if isClosed(reason[:at[1]]) || !isClosed(reason) {
+			rest := strings.Split(reason[at[1]:], "; ")
+			return strings.Join(slices.DeleteFunc(rest, func(s string) bool { return strings.HasPrefix(s, restartRemark) }), "; ")
+		}
+	}
+	return ""
 }
 
 // failedRemark matches a worker's reason for a shard with failed records, up to the error of the first.

@@ -44,3 +44,35 @@ func TestRecordsOfInterruptedProcess(t *testing.T) {
 		}
 	}
 }
+
+// TestRemarksLeaveOutSkippedRecords: a reused shard still names a record that has run again since.
+func TestRemarksLeaveOutSkippedRecords(t *testing.T) {
+	t.Parallel()
+	const others = "  warning: 3 tasks: a value is left out\n  warning: 2 tasks: " + restartRemark + ": exit code 9\n"
+	r := Report{All: true, Remarks: []*volleyv1.FailureGroup{
+		{Count: 2, Reason: restartRemark + ": exit code 9"},
+		{Count: 1, Reason: "1 of 4 records skipped: d (final).csv:7 (no len()); " + restartRemark + ": exit code 1"},
+		{Count: 1, Reason: "skipped: d.csv:7 (in f(x); giving up)"},
+		{Count: 1, Reason: "skipped: d.csv:8 (bad shape (3, …); a value is left out"},
+		{Count: 1, Reason: "5 of 9 records skipped: d.csv:9 (why) and 4 more; a value is left out"},
+		{Count: 1, Reason: "a value is left out"},
+	}}
+	remarks := func(failed uint64, named ...*volleyv1.Child) string {
+		t.Helper()
+		r.Job, r.FailedRecords = &volleyv1.Job{Records: &volleyv1.RecordCounts{Failed: failed}}, named
+		var b strings.Builder
+		if err := Remarks(&b, r); err != nil {
+			t.Fatal(err)
+		}
+		return b.String()
+	}
+	if got := remarks(0); got != others {
+		t.Errorf("all records are done:\n%s", got)
+	}
+	if got := remarks(1, &volleyv1.Child{}); got != others {
+		t.Errorf("the skipped records are listed:\n%s", got)
+	}
+	if got := remarks(1); !strings.Contains(got, "d.csv:8") {
+		t.Errorf("the skipped records could not be listed:\n%s", got)
+	}
+}

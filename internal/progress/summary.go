@@ -117,9 +117,6 @@ func Summary(w io.Writer, r Report) error {
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return err
 	}
-	if len(r.FailedRecords) > 0 {
-		r.Remarks = slices.DeleteFunc(slices.Clone(r.Remarks), onlyNamesSkippedRecords)
-	}
 	if err := Remarks(w, r); err != nil {
 		return err
 	}
@@ -232,9 +229,10 @@ func missingMetricHint(r Report) string {
 func Remarks(w io.Writer, r Report) error {
 	const most = 3
 	var b strings.Builder
-	for i, g := range r.Remarks {
+	remarks := currentRemarks(r)
+	for i, g := range remarks {
 		if i == most && !r.All {
-			fmt.Fprintf(&b, "  and %s: volley why %s\n", render.Plural(len(r.Remarks)-most, "more warning"), r.Job.Id)
+			fmt.Fprintf(&b, "  and %s: volley why %s\n", render.Plural(len(remarks)-most, "more warning"), r.Job.Id)
 			break
 		}
 		fmt.Fprintf(&b, "  %s %s: %s", r.Style.Yellow("warning:"), render.Plural(g.Count, "task"), render.Clean(g.Reason))
