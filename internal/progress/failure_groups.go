@@ -22,16 +22,20 @@ var varyingPart = lazyregexp.New(`[^\s'"()\[\],=]*/[^\s'"()\[\],:]+|[\w.-]+\.[a-
 const varies = "*"
 
 // LastLines groups failed tasks by how they failed and by the last line of their output. Lines that differ
-// only in numbers or paths count as the same. The zero value is empty.
+// only in numbers or paths count as the same, but for whole numbers with few values, such as status codes.
+// The zero value is empty.
 type LastLines struct {
-	groups []*lineGroup
-	byKey  map[lineKey]*lineGroup
+	// patterns has a group for each different line. Those of one element have the same fixed parts.
+	patterns [][]*lineGroup
+	// byPattern has indexes of patterns.
+	byPattern map[lineKey]int
+	byLine    map[lineKey]*lineGroup
 	// added counts the tasks of each FailureKind.
 	added map[string]uint64
 }
 
-// lineKey has a FailureKind, and the fixed parts of a line.
-type lineKey struct{ kind, fixed string }
+// lineKey has a FailureKind, and a line or its fixed parts.
+type lineKey struct{ kind, text string }
 
 // lineGroup is one row of the table of failures.
 type lineGroup struct {
@@ -53,28 +57,96 @@ func (l *LastLines) Add(task *volleyv1.Child, line string) {
 }
 
 func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
-	parts, fixed := splitVarying(render.Clean(line))
-	key := lineKey{kind, fixed}
-	if l.byKey == nil {
-		l.byKey, l.added = map[lineKey]*lineGroup{}, map[string]uint64{}
+	if l.byLine == nil {
+		l.byPattern, l.byLine, l.added = map[lineKey]int{}, map[lineKey]*lineGroup{}, map[string]uint64{}
 	}
 	l.added[kind] += tasks.GetCount()
-	g := l.byKey[key]
-	if g == nil {
-		g = &lineGroup{kind: kind, parts: parts, failures: proto.CloneOf(tasks)}
-		l.byKey[key], l.groups = g, append(l.groups, g)
+	if g := l.byLine[lineKey{kind, line}]; g != nil {
+		g.failures.Count += tasks.GetCount()
 		return
 	}
-	for i, part := range parts {
-		if g.parts[i] != part {
-			g.parts[i] = varies
-		}
+	parts, fixed := splitVarying(render.Clean(line))
+	at, seen := l.byPattern[lineKey{kind, fixed}]
+	if !seen {
+		at = len(l.patterns)
+		l.byPattern[lineKey{kind, fixed}], l.patterns = at, append(l.patterns, nil)
 	}
-	g.failures.Count += tasks.GetCount()
+	g := &lineGroup{kind: kind, parts: parts, failures: proto.CloneOf(tasks)}
+	l.byLine[lineKey{kind, line}], l.patterns[at] = g, append(l.patterns[at], g)
 }
 
-// Len is the number of groups.
-func (l *LastLines) Len() int { return len(l.groups) }
+// Len is the number of lines that differ in more than numbers and paths.
+func (l *LastLines) Len() int { return len(l.patterns) }
+
+// mergedGroups returns the rows for all lines.
+func (l *LastLines) mergedGroups() (rows []*lineGroup) {
+	for _, lines := range l.patterns {
+		rows = append(rows, mergeLines(lines, codeParts(lines))...)
+	}
+	return rows
+}
+
+// codeParts returns the indexes of the parts that keep lines of one pattern apart: whole numbers, those with
+// the fewest values first, as long as they make few rows.
+func codeParts(lines []*lineGroup) (codes []int) {
+	// Up to fewRows are always shown, and up to mostRows if the values repeat: two rows for three tasks.
+	const fewRows, mostRows = 2, 6
+	var tasks uint64
+	for _, g := range lines {
+		tasks += g.failures.GetCount()
+	}
+	limit := int(min(max(tasks*2/3, fewRows), mostRows))
+	countRows := func(parts ...int) int {
+		seen := map[string]bool{}
+		for i := 0; i < len(lines) && len(seen) <= limit; i++ {
+			seen[lines[i].joinParts(parts)] = true
+		}
+		return len(seen)
+	}
+	var numbers []int
+	values := map[int]int{}
+	for i := 1; i < len(lines[0].parts); i += 2 {
+		if !slices.ContainsFunc(lines, func(g *lineGroup) bool { return strings.Trim(g.parts[i], "-0123456789") != "" }) {
+			numbers, values[i] = append(numbers, i), countRows(i)
+		}
+	}
+	slices.SortStableFunc(numbers, func(a, b int) int { return values[a] - values[b] })
+	for _, i := range numbers {
+		if more := append(slices.Clip(codes), i); values[i] > 1 && countRows(more...) <= limit {
+			codes = more
+		}
+	}
+	return codes
+}
+
+// mergeLines makes one row of those lines of a pattern that agree in the parts with the indexes codes.
+func mergeLines(lines []*lineGroup, codes []int) (rows []*lineGroup) {
+	byCodes := map[string]*lineGroup{}
+	for _, g := range lines {
+		key := g.joinParts(codes)
+		row := byCodes[key]
+		if row == nil {
+			row = &lineGroup{kind: g.kind, parts: slices.Clone(g.parts), failures: proto.CloneOf(g.failures)}
+			byCodes[key], rows = row, append(rows, row)
+			continue
+		}
+		for i, part := range g.parts {
+			if row.parts[i] != part {
+				row.parts[i] = varies
+			}
+		}
+		row.failures.Count += g.failures.GetCount()
+	}
+	return rows
+}
+
+func (g *lineGroup) joinParts(indexes []int) string {
+	var b strings.Builder
+	for _, i := range indexes {
+		b.WriteString(g.parts[i] + "\n")
+	}
+	return b.String()
+}
 
 // splitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
 func splitVarying(line string) (parts []string, key string) {
@@ -95,7 +167,7 @@ func splitVarying(line string) (parts []string, key string) {
 // map, whose reasons name their records, are merged by the error of the first.
 func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
 	byKind := map[string][]*lineGroup{}
-	for _, g := range l.groups {
+	for _, g := range l.mergedGroups() {
 		byKind[g.kind] = append(byKind[g.kind], g)
 	}
 	var shards LastLines
@@ -116,7 +188,7 @@ func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
 			rows = append(rows, &lineGroup{failures: rest, kind: kind, unread: true})
 		}
 	}
-	for _, g := range shards.groups {
+	for _, g := range shards.mergedGroups() {
 		if g.failures.GetCount() == 1 { // then there is room to name its records
 			g = &lineGroup{failures: g.failures, kind: FailureKind(g.failures)}
 		}

@@ -70,7 +70,8 @@ var (
 )
 
 // LastLine returns the last line that says something in the output of a failed task, without colours, or
-// "". It takes the first line of an exception for all of it. stderr wins unless stdout tells more.
+// "". It takes the first line of an exception for all of it, and the second too after a colon.
+// stderr wins unless stdout tells more.
 func LastLine(stdout, stderr []byte) string {
 	line, rank := lastLineOf(stderr)
 	if rank == rankError {
@@ -92,7 +93,7 @@ func lastLineOf(output []byte) (best string, bestRank lineRank) {
 		rank := rankOf(line)
 		switch {
 		case isException, rank == rankError && plain == 0:
-			return strings.TrimSpace(line), rankError
+			return withContinuation(line, lines[i+1:]), rankError
 		case rank >= rankPlain:
 			plain++
 		}
@@ -104,6 +105,20 @@ func lastLineOf(output []byte) (best string, bestRank lineRank) {
 		}
 	}
 	return best, bestRank
+}
+
+// withContinuation adds the next line to one that ends with a colon.
+func withContinuation(line string, after []string) string {
+	line = strings.TrimSpace(line)
+	if !strings.HasSuffix(line, ":") {
+		return line
+	}
+	for _, next := range after {
+		if next = strings.TrimSpace(cleanLine(next)); rankOf(next) != rankNothing {
+			return line + " " + next
+		}
+	}
+	return line
 }
 
 // cleanLine removes colours, and what is before the program's own text: a rank, or a tqdm bar, which ends with

@@ -30,6 +30,8 @@ func TestLastLine(t *testing.T) {
 		{"an exception of any name", "", traceback + "data.Empty: no rows\nsee the manual\n", "data.Empty: no rows"},
 		{"chained exceptions", "", traceback + "KeyError: 'a'\n\nDuring handling of the above exception, another exception occurred:\n\n" + traceback + "OSError: full\n", "OSError: full"},
 		{"a message of several lines", "", traceback + "RuntimeError: CUDA error: device-side assert triggered\nKernel errors may be reported later.\nSet a variable to debug.\n\n", "RuntimeError: CUDA error: device-side assert triggered"},
+		{"a cause on the next line", "", traceback + "RuntimeError: Error(s) in loading state_dict:\n\tMissing key: \"fc.bias\"\n\tsize mismatch\n", "RuntimeError: Error(s) in loading state_dict: Missing key: \"fc.bias\""},
+		{"nothing after a colon", "", "error: cannot read:\n---\n", "error: cannot read:"},
 		{"an exception that was handled", "", traceback + "OSError: busy\ncp: cannot stat 'a': No such file or directory\n", "cp: cannot stat 'a': No such file or directory"},
 		{"an exception long ago", "", traceback + "OSError: busy\n" + strings.Repeat("going on\n", 20) + "no rows\n", "no rows"},
 		{"lines on the way out", "", traceback + "ValueError: x\nwandb: Synced 5 files\n[W1228 10:00:00.1 Group.cpp:1] not destroyed\nmake: *** [all] Error 1\n", "ValueError: x"},
@@ -100,13 +102,35 @@ FAILED  REASON                                                         EXAMPLE
 	}
 }
 
+func TestNumbersWithFewValuesStayApart(t *testing.T) {
+	t.Parallel()
+	for tasks, want := range map[int][]string{
+		2:   {"1 item 0: HTTP 401", "1 item 1: HTTP 429"},
+		5:   {"2 item *: HTTP 401", "3 item *: HTTP 429"},
+		100: {"25 item *: HTTP 401", "75 item *: HTTP 429"},
+	} {
+		var lines LastLines
+		for i := range tasks {
+			status := []int{401, 429, 429, 429}[i%4]
+			lines.Add(&volleyv1.Child{Index: uint64(i), Attempts: []*volleyv1.Attempt{{}}}, fmt.Sprintf("item %d: HTTP %d", i, status))
+		}
+		var got []string
+		for _, g := range lines.mergedGroups() {
+			got = append(got, fmt.Sprint(g.failures.GetCount(), " ", g.line()))
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%d tasks: %s", tasks, diff)
+		}
+	}
+}
+
 func TestShardsAreGroupedByTheErrorOfTheirRecords(t *testing.T) {
 	t.Parallel()
 	r := Report{Job: &volleyv1.Job{Id: "7", Array: true}}
 	for i, reason := range []string{
 		"1 of 5 records failed: d.csv:3 (no such city)",
-		"1 of 5 records failed: cat (1).jpg (exit code 1: bad shape (3, 4), want 2)",
-		"4 of 5 records failed: dog.png (exit code 1: bad shape (3, 9), want 2), e.png (exit code 2) and 2 more",
+		"1 of 5 records failed: cat (1).jpg (exit code 1: bad range (3, 4.5), want 2)",
+		"4 of 5 records failed: dog.png (exit code 1: bad range (3, 9), want 2), e.png (exit code 2) and 2 more",
 	} {
 		r.Failures = append(r.Failures, &volleyv1.FailureGroup{Count: 1, Reason: reason, StatusReason: why.Exited, ExitCode: new(int32(0)), Examples: []uint64{uint64(i)}})
 	}
@@ -116,7 +140,7 @@ func TestShardsAreGroupedByTheErrorOfTheirRecords(t *testing.T) {
 	}
 	want := `
 FAILED  REASON                                                 EXAMPLE
-     2  records failed: exit code 1: bad shape (3, *), want 2  volley logs 7:1
+     2  records failed: exit code 1: bad range (3, *), want 2  volley logs 7:1
      1  1 of 5 records failed: d.csv:3 (no such city)          volley logs 7:0
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
