@@ -36,7 +36,8 @@ unless you are an operator.
 
 Results that another job has reused stay with that job, with their output, files and
 checkpoints, until it is deleted too. A job is kept if pinned checkpoints would go with
-it. Nodes that are not connected delete their files a week after they have reconnected.`,
+it. Nodes that are not connected delete their files a week after they have reconnected.
+In a cluster, checkpoints stay unless --store or VOLLEY_STORE says where they are.`,
 		Example:           "  volley rm 3 4\n  volley rm --older-than 7d\n  volley rm --all --state failed --dry-run",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
@@ -141,6 +142,13 @@ const deleteBatch = 500
 // deleteJobs deletes jobs with their checkpoints and returns those deleted. A job that must be
 // kept is an error if the user named it, and a warning otherwise.
 func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, store string, named bool) (gone []*volleyv1.Job, err error) {
+	var withCheckpoints int // deleted jobs whose checkpoints could not be looked for
+	defer func() {
+		if withCheckpoints > 0 {
+			fmt.Fprintf(a.err, "the checkpoints of %s stay, because the workers' store is not known: `volley checkpoint gc --store STORE` deletes those that are not pinned\n",
+				render.Plural(withCheckpoints, "job"))
+		}
+	}()
 	for batch := range slices.Chunk(jobs, deleteBatch) {
 		saved, err := findJobCheckpoints(ctx, a, s, batch, store)
 		if err != nil {
@@ -148,6 +156,11 @@ func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, s
 		}
 		deleted, err := deleteBatchOfJobs(ctx, a, s, batch, saved, named)
 		gone = append(gone, deleted...)
+		for _, j := range deleted {
+			if saved.inUnknownStore[j.GetId()] {
+				withCheckpoints++
+			}
+		}
 		// Last, so that a job that cannot be deleted keeps them.
 		if err := errors.Join(err, saved.removeUnneeded(ctx, s, deleted)); err != nil {
 			return gone, err
@@ -194,17 +207,19 @@ func idsOf(jobs []*volleyv1.Job) []string {
 
 // jobCheckpoints are the checkpoints that some jobs show: their own, and those of reused results.
 type jobCheckpoints struct {
-	// repo and users are nil if none of the jobs has checkpoints.
+	// repo and users are nil if none of the jobs has checkpoints, and repo also if the store is not known.
 	repo  *clusterCheckpoints
 	users *resultUsers
 	// tasks has the tasks with checkpoints, by the id of the job that shows them.
 	tasks map[string][]storedTask
 	// pinned counts the pinned checkpoints of each of those tasks.
 	pinned map[storedTask]int
+	// inUnknownStore has the ids of the jobs with `checkpoint:` if the store is not known.
+	inUnknownStore map[string]bool
 }
 
 func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, store string) (*jobCheckpoints, error) {
-	c := &jobCheckpoints{tasks: map[string][]storedTask{}, pinned: map[storedTask]int{}}
+	c := &jobCheckpoints{tasks: map[string][]storedTask{}, pinned: map[storedTask]int{}, inUnknownStore: map[string]bool{}}
 	details, err := s.Describe(ctx, true, idsOf(jobs)...)
 	if err != nil {
 		return nil, err
@@ -213,7 +228,11 @@ func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv
 	if len(details) == 0 {
 		return c, nil
 	}
-	if c.repo, err = openCheckpoints(ctx, a, s, store); err != nil {
+	c.repo, err = openCheckpoints(ctx, a, s, store)
+	if errors.Is(err, errNoCheckpoints) {
+		return c, nil
+	}
+	if err != nil && !errors.Is(err, errStoreUnknown) {
 		return nil, err
 	}
 	if c.users, err = findResultUsers(ctx, s); err != nil {
@@ -221,6 +240,10 @@ func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv
 	}
 	for _, d := range details {
 		id := d.GetJob().GetId()
+		if c.repo == nil {
+			c.inUnknownStore[id] = true
+			continue
+		}
 		for _, origin := range append([]string{id}, c.users.origins[id]...) {
 			if err := c.addTasks(ctx, id, origin); err != nil {
 				return nil, err
@@ -259,6 +282,9 @@ func (c *jobCheckpoints) checkMayGo(jobs, deleted []string) error {
 		going[id] = true
 	}
 	for _, id := range jobs {
+		if c.inUnknownStore[id] && c.users.startedFromBy[id] != "" {
+			return refusedf("job %s has checkpoints that job %s starts from", id, c.users.startedFromBy[id])
+		}
 		pinned, flags := 0, "--pinned"
 		for _, task := range c.tasks[id] {
 			if c.users.isShown(task, going) {

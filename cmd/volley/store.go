@@ -99,6 +99,12 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 	return store, nil
 }
 
+// Errors of openSessionStore: for a cluster, and for a state directory.
+var (
+	errStoreUnknown  = usagef("the workers' store is not known: name it with --store or %s", storeVariable)
+	errNoCheckpoints = usagef("no job here has saved checkpoints: `checkpoint: {}` in the job file enables them")
+)
+
 // openSessionStore opens the store of --store, or else the one in the session's state directory.
 func openSessionStore(ctx context.Context, a *app, s *session, where string) (objstore.Store, error) {
 	store, err := openStore(ctx, a.getenv, where)
@@ -106,7 +112,7 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 		return store, err
 	}
 	if s.embedded == nil {
-		return nil, usagef("the workers' store is not known: name it with --store or %s", storeVariable)
+		return nil, errStoreUnknown
 	}
 	dir, err := a.stateDir(false)
 	if err != nil {
@@ -114,7 +120,7 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 	}
 	dir = filepath.Join(dir, "worker", saver.StoreDir)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, usagef("no job here has saved checkpoints: `checkpoint: {}` in the job file enables them")
+		return nil, errNoCheckpoints
 	}
 	return objstore.OpenDir(dir)
 }
