@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -1163,4 +1164,108 @@ func (j *Job) InPool(pool string) *Job {
 	in := *j
 	in.Place.choosePool(pool)
 	return &in
+}
+
+// writableCancelReasons returns the job's cancelReasons for writing.
+func (j *Job) writableCancelReasons() *cancelReasons {
+	if j.otherReasons == nil {
+		j.otherReasons = &cancelReasons{own: map[uint64]string{}, terminated: new(sharding.Set)}
+	}
+	return j.otherReasons
+}
+
+// stopReasonOf is why an attempt of task i is stopped on request.
+func (j *Job) stopReasonOf(i uint64) string {
+	if r := j.otherReasons; r != nil {
+		return cmp.Or(r.own[i], j.cancelReason)
+	}
+	return j.cancelReason
+}
+
+// cancelReasonOf is why task i is cancelled while it waits.
+func (j *Job) cancelReasonOf(i uint64) string {
+	if r := j.otherReasons; r != nil {
+		return cmp.Or(r.own[i], r.first, j.cancelReason)
+	}
+	return j.cancelReason
+}
+
+// isStopRepeated reports whether a request to stop one task, or the job if index is nil, asks for no more than an
+// earlier one. The earlier one is then the cause of the end, and its reason stays.
+func (j *Job) isStopRepeated(index *uint64, terminate bool) bool {
+	cancelled, terminated := j.cancel, j.terminate
+	if index == nil && isSingle(j) {
+		index = new(uint64)
+	}
+	if index != nil {
+		cancelled, terminated = cancelled || j.killing.Contains(*index), terminated || j.stopping.Contains(*index)
+	}
+	return terminated || cancelled && !terminate
+}
+
+// isTaskTerminated is Child.terminated of task i, whose taskStatusReason is status.
+func (j *Job) isTaskTerminated(i uint64, status string) bool {
+	switch {
+	case !j.Array:
+		return false
+	case j.otherReasons.terminatedRuns() > 0:
+		return j.otherReasons.terminated.Contains(i)
+	}
+	// A Cancel without keep_reasons leaves only these signs.
+	return j.stopping.Contains(i) || j.terminate && (status == "" || status == j.cancelReason)
+}
+
+// groupByCancelReason divides tasks by cancelReasonOf. No group is empty, and one may be tasks itself.
+func (j *Job) groupByCancelReason(tasks *sharding.Set) (groups []taskGroup) {
+	if tasks.Empty() {
+		return nil
+	}
+	r := j.otherReasons
+	if r == nil {
+		return []taskGroup{{state: stateFailed, tasks: tasks, reason: j.cancelReason}}
+	}
+	byReason := map[string]*sharding.Set{}
+	tasksWith := func(reason string) *sharding.Set {
+		if byReason[reason] == nil {
+			byReason[reason] = new(sharding.Set)
+			groups = append(groups, taskGroup{state: stateFailed, tasks: byReason[reason], reason: reason})
+		}
+		return byReason[reason]
+	}
+	// Either may be large, so the smaller is walked.
+	candidates := tasks.All()
+	if tasks.Len() > uint64(len(r.own)) {
+		candidates = slices.Values(slices.Sorted(maps.Keys(r.own)))
+	}
+	rest := tasks.Clone()
+	for i := range candidates {
+		if reason, ok := r.own[i]; ok && rest.Contains(i) {
+			rest.Remove(i)
+			tasksWith(reason).Add(i)
+		}
+	}
+	if !rest.Empty() {
+		tasksWith(cmp.Or(r.first, j.cancelReason)).Union(rest)
+	}
+	return groups
+}
+
+// readCancelReasons reads what cancelReasons.snapshot has written; m may be nil.
+func (j *Job) readCancelReasons(m *journalv1.SnapshotCancelReasons) error {
+	if m == nil {
+		return nil
+	}
+	if len(m.GetTasks()) != len(m.GetReasons()) {
+		return errors.New("not one cancel reason for each task")
+	}
+	terminated, err := sharding.ParsePacked(m.GetTerminated())
+	if err != nil {
+		return fmt.Errorf("terminated: %w", err)
+	}
+	r := j.writableCancelReasons()
+	r.first, r.terminated = m.GetFirst(), terminated
+	for n, i := range m.GetTasks() {
+		r.own[i] = m.GetReasons()[n]
+	}
+	return nil
 }
