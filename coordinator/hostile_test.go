@@ -35,17 +35,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// besieged is one coordinator of a cluster, with TLS.
-type besieged struct {
+// tlsCoordinator is one coordinator of a cluster, with TLS.
+type tlsCoordinator struct {
 	*Server
 	t    testing.TB
 	ca   *pki.CA
 	addr string
 }
 
-func newBesieged(t testing.TB) *besieged {
+func newTLSCoordinator(t testing.TB) *tlsCoordinator {
 	t.Helper()
-	b := &besieged{t: t, addr: porttest.Addr(t)}
+	b := &tlsCoordinator{t: t, addr: porttest.Addr(t)}
 	var err error
 	if b.ca, err = pki.CreateCA(filepath.Join(t.TempDir(), "ca"), pki.NewClusterID()); err != nil {
 		t.Fatal(err)
@@ -65,11 +65,11 @@ func newBesieged(t testing.TB) *besieged {
 }
 
 // cutOffSlowHandshakes is for tests that wait for that. On a busy machine it cuts off good handshakes, too.
-func (b *besieged) cutOffSlowHandshakes() {
+func (b *tlsCoordinator) cutOffSlowHandshakes() {
 	b.portMux.handshakeLimit.Store(int64(500 * time.Millisecond))
 }
 
-func (b *besieged) identity(role pki.Role, name string) *pki.Dir {
+func (b *tlsCoordinator) identity(role pki.Role, name string) *pki.Dir {
 	b.t.Helper()
 	dir := filepath.Join(b.t.TempDir(), "identity")
 	if _, err := b.ca.Issue(dir, pki.Identity{Role: role, Name: name}, 0); err != nil {
@@ -83,7 +83,7 @@ func (b *besieged) identity(role pki.Role, name string) *pki.Dir {
 }
 
 // as is the configuration of a caller; of a stranger without a role.
-func (b *besieged) as(role pki.Role, proto string) *tls.Config {
+func (b *tlsCoordinator) as(role pki.Role, proto string) *tls.Config {
 	b.t.Helper()
 	if role == "" {
 		return pki.PinnedTLS(b.ca.Fingerprint(), proto)
@@ -92,7 +92,7 @@ func (b *besieged) as(role pki.Role, proto string) *tls.Config {
 }
 
 // works makes a call, to one who leads.
-func (b *besieged) works() {
+func (b *tlsCoordinator) works() {
 	b.t.Helper()
 	conn := dialTLS(b.t, b.addr, b.as(pki.Viewer, "h2"))
 	defer conn.Close()
@@ -116,7 +116,7 @@ func (b *besieged) works() {
 }
 
 // knows is all that a caller could have changed.
-func (b *besieged) knows() string {
+func (b *tlsCoordinator) knows() string {
 	b.t.Helper()
 	// On a busy machine a good handshake takes longer than the limit for bad ones.
 	short := b.portMux.handshakeLimit.Swap(int64(waittest.Patience))
@@ -165,9 +165,9 @@ func holds(t testing.TB) [3]int {
 	return [3]int{runtime.NumGoroutine(), len(fds), int(m.HeapAlloc >> 20)}
 }
 
-// calm waits until the process holds no more than before, but for a little that
+// waitForResourcesFreed waits until the process holds no more than before, but for a little that
 // caches and timers keep.
-func (b *besieged) calm(before [3]int) {
+func (b *tlsCoordinator) waitForResourcesFreed(before [3]int) {
 	b.t.Helper()
 	slack := [3]int{10, 10, 12}
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -205,7 +205,7 @@ func rounds() int {
 // it, as a stranger, and with certificates that were stolen. Nothing is answered
 // to who is nobody, nothing stays, and the server goes on.
 func TestHostileBytes(t *testing.T) {
-	b := newBesieged(t)
+	b := newTLSCoordinator(t)
 	b.cutOffSlowHandshakes()
 	rng := rand.New(rand.NewPCG(hostileSeed, 0))
 	known := b.knows()
@@ -243,7 +243,7 @@ func TestHostileBytes(t *testing.T) {
 	if now := b.knows(); now != known {
 		t.Errorf("the state has changed from %s to %s", known, now)
 	}
-	b.calm(before)
+	b.waitForResourcesFreed(before)
 }
 
 // TestHostileLoopback: the same to a coordinator that is alone, with a token: all
@@ -277,13 +277,13 @@ func TestHostileLoopback(t *testing.T) {
 	}
 	_ = conn.Close()
 	submit(t, s, 1)
-	(&besieged{t: t}).calm(before)
+	(&tlsCoordinator{t: t}).waitForResourcesFreed(before)
 }
 
 // TestHostileCalls makes every call of the API with random bytes in place of the
 // message, as everybody; also of the kind that a worker sends over its session.
 func TestHostileCalls(t *testing.T) {
-	b := newBesieged(t)
+	b := newTLSCoordinator(t)
 	before := holds(t)
 	rng := rand.New(rand.NewPCG(hostileSeed, 1))
 	told := map[codes.Code]int{}
@@ -358,7 +358,7 @@ func TestHostileCalls(t *testing.T) {
 	b.works()
 	// The journal keeps its newest records in memory, and some reports were large.
 	before[2] += int(b.engine.Journal().Stats().BytesSinceSnapshot >> 20)
-	b.calm(before)
+	b.waitForResourcesFreed(before)
 }
 
 // breaks are calls that an admin may make to end the cluster of the test.
@@ -370,7 +370,7 @@ var breaks = map[string]bool{
 // TestCrowds: handshakes that are never finished and guests that say nothing are
 // bounded in number and time, and do not keep others out.
 func TestCrowds(t *testing.T) {
-	b := newBesieged(t)
+	b := newTLSCoordinator(t)
 	b.cutOffSlowHandshakes()
 	before := holds(t)
 	for _, c := range []*connLimiter{b.portMux.handshakes, b.portMux.anonymous} {
@@ -414,7 +414,7 @@ func TestCrowds(t *testing.T) {
 		// The server ends all of them, without a word of theirs.
 		for i, c := range conns {
 			if kind == "guests" && i >= many-20 {
-				_ = c.Close() // those have half a minute: see TestGuest
+				_ = c.Close() // those have half a minute: see TestAnonymousConnectionIsLimited
 				continue
 			}
 			if err := c.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
@@ -431,7 +431,7 @@ func TestCrowds(t *testing.T) {
 			_ = c.Close()
 		}
 	}
-	b.calm(before)
+	b.waitForResourcesFreed(before)
 	for _, c := range []*connLimiter{b.portMux.handshakes, b.portMux.anonymous} {
 		if n := size(c); n != 0 || len(c.hosts) != 0 {
 			t.Errorf("%d of %d hosts are counted after the end", n, len(c.hosts))
@@ -439,9 +439,9 @@ func TestCrowds(t *testing.T) {
 	}
 }
 
-// TestGuest: a connection without a certificate ends with its time and with its
+// TestAnonymousConnectionIsLimited: a connection without a certificate ends with its time and with its
 // bytes.
-func TestGuest(t *testing.T) {
+func TestAnonymousConnectionIsLimited(t *testing.T) {
 	t.Parallel()
 	c := newConnLimiter(10)
 	c.timeout = time.Millisecond

@@ -24,7 +24,7 @@ import (
 // API and to the journal, as somebody. No goroutine may stay, and the server goes
 // on; a panic of it would end the fuzzer.
 func FuzzPort(f *testing.F) {
-	b := newBesieged(f)
+	b := newTLSCoordinator(f)
 	b.cutOffSlowHandshakes()
 	confs := []*tls.Config{nil}
 	for _, proto := range []string{"h2", protoRaft, ""} {
@@ -50,7 +50,7 @@ func FuzzPort(f *testing.F) {
 			now := *b
 			now.t = t
 			now.works()
-			now.calm(before)
+			now.waitForResourcesFreed(before)
 		}
 	})
 }
@@ -58,7 +58,7 @@ func FuzzPort(f *testing.F) {
 // FuzzCall makes calls with bytes in place of the message, as an admin, and as the
 // machines; what a handler makes of them is an answer, not a panic and no hang.
 func FuzzCall(f *testing.F) {
-	b := newBesieged(f)
+	b := newTLSCoordinator(f)
 	var methods []hostile.Method
 	for _, m := range hostile.Methods() {
 		if !breaks[m.Path] {
@@ -93,7 +93,7 @@ func FuzzCall(f *testing.F) {
 // FuzzSession is what a worker says over its session once it was welcomed: bytes,
 // cut into messages by the first of them.
 func FuzzSession(f *testing.F) {
-	b := newBesieged(f)
+	b := newTLSCoordinator(f)
 	conf := b.as(pki.Worker, "h2")
 	rng := rand.New(rand.NewPCG(hostileSeed, 4))
 	connect := volleyv1.File_volley_v1_worker_proto.Services().ByName("WorkerService").Methods().ByName("Connect")

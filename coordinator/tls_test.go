@@ -122,8 +122,8 @@ func TestTLSCluster(t *testing.T) {
 	}
 }
 
-// TestJournalDoor: only coordinators can connect to the journal.
-func TestJournalDoor(t *testing.T) {
+// TestOnlyCoordinatorsReachJournal: a certificate of another role gets no answer.
+func TestOnlyCoordinatorsReachJournal(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
 	ca := c.secure()

@@ -42,9 +42,9 @@ func (s *fakeSession) savedReport(lease uint64) *volleyv1.LeaseReport {
 	return nil
 }
 
-// TestSavedIsTold: with the end of an attempt its last checkpoint is told, and the next
+// TestLastCheckpointIsReported: with the end of an attempt its last checkpoint is reported, and the next
 // attempt begins with no older one than the coordinator knows of.
-func TestSavedIsTold(t *testing.T) {
+func TestLastCheckpointIsReported(t *testing.T) {
 	t.Parallel()
 	dir, err := objstore.OpenDir(t.TempDir())
 	if err != nil {

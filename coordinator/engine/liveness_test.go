@@ -121,8 +121,8 @@ func TestReconnect(t *testing.T) {
 	between(t, "given up", r.lostAfter("n1", time.Minute), 29*time.Second, 31*time.Second)
 }
 
-// TestCrowd: when most sessions end at once it is not the workers.
-func TestCrowd(t *testing.T) {
+// TestMostWorkersDisconnectAtOnce: when most sessions end at once it is not the workers.
+func TestMostWorkersDisconnectAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		of, gone int
