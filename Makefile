@@ -101,7 +101,7 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
-	$(addprefix ./coordinator/,internal/reuse state scheduler starttime permit rpccode imageshare) \
+	$(addprefix ./coordinator/,internal/jobresults internal/planner internal/reuse state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
 	$(addprefix ./internal/,awsstack clock cloudformation doctor export idempotency image/imagespec jobfile project provenance ratespec rows table render results robots spacing systemd text usage)
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -46,7 +47,7 @@ func (c *AwsCache) get(ctx context.Context) (*awsView, error) {
 			v.keys[k.GetId()] = k
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,11 +15,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
-	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/secret"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -28,11 +29,6 @@ import (
 
 // maxStartError bounds AwsJob.start_error in a job, in bytes: each attempt reports it.
 const maxStartError = 1000
-
-var (
-	awsRegionRE = lazyregexp.New(`^[A-Za-z0-9_.-]{0,64}$`)
-	ulimitNames = []string{"core", "cpu", "data", "fsize", "locks", "memlock", "msgqueue", "nice", "nofile", "nproc", "rss", "rtprio", "rttime", "sigpending", "stack"}
-)
 
 // awsJobCompleter does for a job with JobSpec.aws what a client does for a job file, and what AWS does when it
 // starts a container. See AwsJob.
@@ -49,7 +45,7 @@ func (c *awsJobCompleter) completeSpec(ctx context.Context, spec *volleyv1.JobSp
 	if aws == nil {
 		return c.completeJobFile(ctx, spec)
 	}
-	if err := checkAwsJob(spec); err != nil {
+	if err := jobspec.CheckAwsJob(spec); err != nil {
 		return err
 	}
 	view, err := c.cache.get(ctx)
@@ -86,7 +82,7 @@ func (c *awsJobCompleter) completeJobFile(ctx context.Context, spec *volleyv1.Jo
 	}
 	failure, err := c.resolveImage(ctx, spec.GetContainer())
 	if failure != nil {
-		return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetOrigin().GetDefinition()), failure)
+		return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", request.Clip(spec.GetOrigin().GetDefinition()), failure)
 	}
 	return err
 }
@@ -115,7 +111,7 @@ func (c *awsJobCompleter) completeContainer(ctx context.Context, spec *volleyv1.
 		return nil
 	}
 	if err := sharding.CheckContainer(container); err != nil {
-		return invalid("container.%v", err)
+		return request.Invalid("container.%v", err)
 	}
 	if name := container.GetImage().GetName(); len(container.GetImage().GetVariants()) == 0 {
 		if name == hostImage {
@@ -139,19 +135,19 @@ func (c *awsJobCompleter) completeContainer(ctx context.Context, spec *volleyv1.
 // resolveImage completes an image that has only its name. failure is that of the registry.
 func (c *awsJobCompleter) resolveImage(ctx context.Context, container *volleyv1.Container) (failure, err error) {
 	name := container.GetImage().GetName()
-	if name == "" || len(name) > maxImageName {
-		return nil, invalid("container.image.name %q must have 1 to %d bytes", clip(name), maxImageName)
+	if name == "" || len(name) > jobspec.MaxImageName {
+		return nil, request.Invalid("container.image.name %q must have 1 to %d bytes", request.Clip(name), jobspec.MaxImageName)
 	}
 	var loaded []*volleyv1.Image
 	if err := c.engine.View(ctx, func(st *state.State) { loaded = st.LoadedImages() }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	img := image.FindLoaded(loaded, name)
 	if img == nil {
-		img, failure = c.images.Resolve(ctx, name, rightsOf(ctx).isOperator())
+		img, failure = c.images.Resolve(ctx, name, request.RightsOf(ctx).IsOperator())
 	}
 	if ctx.Err() != nil {
-		return nil, toStatus(ctx.Err())
+		return nil, request.ToStatus(ctx.Err())
 	}
 	if failure == nil {
 		container.Image = proto.CloneOf(img)
@@ -163,11 +159,11 @@ func (c *awsJobCompleter) resolveImage(ctx context.Context, container *volleyv1.
 // checkRunsOnHost refuses what a process of the node cannot have. A path that is mounted onto itself is there anyway.
 func checkRunsOnHost(c *volleyv1.Container) error {
 	refuse := func(what string) error {
-		return invalid("the image %q runs the job as a process of the node, which cannot have %s: remove that, or use a container image", c.GetImage().GetName(), what)
+		return request.Invalid("the image %q runs the job as a process of the node, which cannot have %s: remove that, or use a container image", c.GetImage().GetName(), what)
 	}
 	for _, m := range c.GetMounts() {
 		if m.GetSource() != m.GetTarget() {
-			return refuse(fmt.Sprintf("%s mounted at %s", clip(cmp.Or(m.GetSource(), "a volume")), clip(m.GetTarget())))
+			return refuse(fmt.Sprintf("%s mounted at %s", request.Clip(cmp.Or(m.GetSource(), "a volume")), request.Clip(m.GetTarget())))
 		}
 	}
 	switch {
@@ -231,52 +227,5 @@ func (c *awsJobCompleter) completeMultiNode(ctx context.Context, spec *volleyv1.
 		}
 	})
 	m.ShareWorkers = m.GetShareWorkers() && ready < m.GetNodes()
-	return toStatus(err)
-}
-
-// checkAwsJob validates what JobSpec.aws says about tasks.
-func checkAwsJob(spec *volleyv1.JobSpec) error {
-	aws := spec.GetAws()
-	switch {
-	case aws == nil:
-		return nil
-	case awsid.RunsAsOnAws(spec) && (spec.GetRun() != "" ||
-		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetRun() != "" || g.GetHostOnly() })):
-		return invalid("aws excludes run and host_only: a job of AWS Batch has a command")
-	case !awsRegionRE.MatchString(aws.GetRegion()):
-		return invalid("aws.region %q is not the name of a region", clip(aws.GetRegion()))
-	case len(aws.GetSecretSources()) > maxSecrets:
-		return invalid("secrets has %d entries, at most %d are allowed", len(aws.GetSecretSources()), maxSecrets)
-	case len(aws.GetUlimits()) > len(ulimitNames):
-		return invalid("ulimits has %d entries, at most %d are allowed", len(aws.GetUlimits()), len(ulimitNames))
-	}
-	for n, s := range aws.GetSecretSources() {
-		if err := cmp.Or(checkVariable("secrets", n, s.GetKey()), checkLength("the name of a secret", s.GetKey(), maxKey), checkLength("valueFrom", s.GetValue(), maxValueFrom)); err != nil {
-			return err
-		}
-	}
-	for n, u := range aws.GetUlimits() {
-		switch {
-		case !slices.Contains(ulimitNames, u.GetName()):
-			return invalid("ulimits[%d]: the name %q is not one of %s", n, clip(u.GetName()), strings.Join(ulimitNames, ", "))
-		case u.GetSoft() < -1 || u.GetHard() < -1 || uint64(u.GetSoft()) > uint64(u.GetHard()):
-			return invalid("ulimits[%d] %s: the soft limit %d must be between 0 and the hard limit %d; -1 means no limit", n, u.GetName(), u.GetSoft(), u.GetHard())
-		}
-	}
-	return nil
-}
-
-// checkJobEnv is checkEnv, but a job of AWS Batch may have names that begin with VOLLEY_. Where the worker
-// sets the same variable, its value counts.
-func checkJobEnv(spec *volleyv1.JobSpec, field string, env []*volleyv1.EnvVar) error {
-	if !awsid.RunsAsOnAws(spec) {
-		return checkEnv(field, env)
-	}
-	env = slices.Clone(env)
-	for i, e := range env {
-		if rest, ok := strings.CutPrefix(e.GetName(), "VOLLEY_"); ok {
-			env[i] = &volleyv1.EnvVar{Name: "_" + rest, Value: e.GetValue()}
-		}
-	}
-	return checkEnv(field, env)
+	return request.ToStatus(err)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/pki"
@@ -33,8 +34,8 @@ func keyHolder(ctx context.Context) (pki.Identity, error) {
 	if c, known := auth.FromContext(ctx); known && !c.Local {
 		return c.Identity, nil
 	}
-	who, err := callerOf(ctx)
-	return pki.Identity{Role: pki.Admin, Name: cmp.Or(who.user, "local")}, err
+	who, err := request.CallerOf(ctx)
+	return pki.Identity{Role: pki.Admin, Name: cmp.Or(who.User, "local")}, err
 }
 
 // endWithCertificate makes a key end no later than the holder's certificate, if there is one.
@@ -54,13 +55,13 @@ func (s *awsKeyService) CreateAwsKey(ctx context.Context, req *volleyv1.CreateAw
 	in := req.GetKey()
 	k := &volleyv1.AwsKey{User: cmp.Or(in.GetUser(), holder.Name), Role: in.GetRole(), Groups: in.GetGroups(), Leads: in.GetLeads(), ExpiresAt: in.GetExpiresAt()}
 	if !pki.Role(k.GetRole()).IsUser() {
-		return nil, invalid("key.role %q: want viewer, submitter, operator or admin", clip(k.GetRole()))
+		return nil, request.Invalid("key.role %q: want viewer, submitter, operator or admin", request.Clip(k.GetRole()))
 	}
 	if err := (pki.Identity{Cluster: "any", Role: pki.Role(k.GetRole()), Name: k.GetUser(), Groups: k.GetGroups(), Leads: k.GetLeads()}).Check(); err != nil {
-		return nil, invalid("key: %v", err)
+		return nil, request.Invalid("key: %v", err)
 	}
 	if at := k.GetExpiresAt(); at != 0 && at <= time.Now().UnixMilli() {
-		return nil, invalid("key.expires_at %d is in the past", at)
+		return nil, request.Invalid("key.expires_at %d is in the past", at)
 	}
 	if holder.Role != pki.Admin { // admins can give anybody a certificate too
 		if err := checkKeyWithinRights(k, holder); err != nil {
@@ -86,13 +87,13 @@ func (s *awsKeyService) importKey(k *volleyv1.AwsKey, id, secret string) (err er
 	case s.secrets == nil:
 		return errNoSecrets
 	case !importedKeyIDRE.MatchString(id):
-		return invalid("key.id %q: want 3 to 128 letters, digits and . _ @ + -", clip(id))
+		return request.Invalid("key.id %q: want 3 to 128 letters, digits and . _ @ + -", request.Clip(id))
 	case len(secret) < 16 || len(secret) > 256:
-		return invalid("the secret has %d characters, want 16 to 256: whoever guesses it can run programs on the nodes", len(secret))
+		return request.Invalid("the secret has %d characters, want 16 to 256: whoever guesses it can run programs on the nodes", len(secret))
 	}
 	k.Id = id
 	k.SealedSecret, err = auth.SealAwsSecret(s.secrets, id, secret)
-	return toStatus(err)
+	return request.ToStatus(err)
 }
 
 // withoutSealedSecret returns a key as responses have it.
@@ -160,10 +161,10 @@ func (s *awsKeyService) putKey(ctx context.Context, holder pki.Identity, k *voll
 		}
 		return nil
 	}}); err != nil {
-		return nil, "", toStatus(err)
+		return nil, "", request.ToStatus(err)
 	}
 	secret, err := auth.AwsSecret(s.secrets, op.AwsKeyPut)
-	return withoutSealedSecret(op.AwsKeyPut), secret, toStatus(err)
+	return withoutSealedSecret(op.AwsKeyPut), secret, request.ToStatus(err)
 }
 
 // mayImportAgain reports whether a key can be replaced because it has expired, as with its holder's certificate.
@@ -189,7 +190,7 @@ func (s *awsKeyService) ListAwsKeys(ctx context.Context, _ *volleyv1.ListAwsKeys
 	}
 	var keys []*volleyv1.AwsKey
 	if err := s.engine.View(ctx, func(st *state.State) { keys = st.Aws().Keys() }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	out := &volleyv1.ListAwsKeysResponse{}
 	for _, k := range keys {
@@ -211,13 +212,13 @@ func (s *awsKeyService) RevokeAwsKey(ctx context.Context, req *volleyv1.RevokeAw
 	if err := doWithViews(ctx, s.engine, e, engine.Views{Before: func(st *state.State) error {
 		k := st.Aws().Key(req.GetId())
 		if !mayManageKey(holder, k) {
-			return status.Errorf(codes.NotFound, "there is no key %q that you may revoke: `volley aws key ls` lists them", clip(req.GetId()))
+			return status.Errorf(codes.NotFound, "there is no key %q that you may revoke: `volley aws key ls` lists them", request.Clip(req.GetId()))
 		}
 		op.AwsKeyPut = proto.CloneOf(k)
 		op.AwsKeyPut.RevokedAt = cmp.Or(k.GetRevokedAt(), e.GetTimeMs())
 		return nil
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.RevokeAwsKeyResponse{}, nil
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/tags"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -21,7 +23,7 @@ const maxAwsRecordBytes = 1 << 20
 
 func checkAwsRecordKind(field string, kind volleyv1.ResourceKind) error {
 	if kind != volleyv1.ResourceKind_RESOURCE_KIND_SCHEDULING_POLICY && kind != volleyv1.ResourceKind_RESOURCE_KIND_STACK {
-		return invalid("%s %v: want RESOURCE_KIND_SCHEDULING_POLICY or RESOURCE_KIND_STACK", field, kind)
+		return request.Invalid("%s %v: want RESOURCE_KIND_SCHEDULING_POLICY or RESOURCE_KIND_STACK", field, kind)
 	}
 	return nil
 }
@@ -31,15 +33,15 @@ func checkAwsRecord(in *volleyv1.AwsRecord) error {
 		return err
 	}
 	switch {
-	case !nameRE.MatchString(in.GetName()):
-		return invalid("record.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(in.GetName()))
+	case !jobspec.NameRE.MatchString(in.GetName()):
+		return request.Invalid("record.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", request.Clip(in.GetName()))
 	case len(in.GetJson()) > maxAwsRecordBytes:
-		return invalid("record.json has %d bytes, at most %d are allowed", len(in.GetJson()), maxAwsRecordBytes)
+		return request.Invalid("record.json has %d bytes, at most %d are allowed", len(in.GetJson()), maxAwsRecordBytes)
 	case !json.Valid([]byte(in.GetJson())):
-		return invalid("record.json %q is not JSON", clip(in.GetJson()))
+		return request.Invalid("record.json %q is not JSON", request.Clip(in.GetJson()))
 	}
 	if err := tags.Check(in.GetTags()); err != nil {
-		return invalid("record.%v", err)
+		return request.Invalid("record.%v", err)
 	}
 	return nil
 }
@@ -51,7 +53,7 @@ func (s *awsRecordService) PutAwsRecord(ctx context.Context, req *volleyv1.PutAw
 		return nil, err
 	}
 	r := &volleyv1.AwsRecord{Kind: in.GetKind(), Name: in.GetName(), Json: in.GetJson(), Tags: tags.Sorted(in.GetTags())}
-	return &volleyv1.PutAwsRecordResponse{}, toStatus(doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_AwsRecordPut{AwsRecordPut: r}}, engine.Views{Before: func(st *state.State) error {
+	return &volleyv1.PutAwsRecordResponse{}, request.ToStatus(doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_AwsRecordPut{AwsRecordPut: r}}, engine.Views{Before: func(st *state.State) error {
 		switch old, mode := st.Aws().Record(r.GetKind(), r.GetName()), req.GetMode(); {
 		case mode == volleyv1.PutMode_PUT_MODE_CREATE && old != nil:
 			return fmt.Errorf("%s: %w", state.AwsRecordName(r.GetKind(), r.GetName()), state.ErrExists)
@@ -77,7 +79,7 @@ func (s *awsRecordService) ListAwsRecords(ctx context.Context, req *volleyv1.Lis
 			out.Records = []*volleyv1.AwsRecord{r}
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -87,9 +89,9 @@ func (s *awsRecordService) DeleteAwsRecord(ctx context.Context, req *volleyv1.De
 	if err := checkAwsRecordKind("kind", req.GetKind()); err != nil {
 		return nil, err
 	}
-	r := &volleyv1.AwsRecord{Kind: req.GetKind(), Name: clip(req.GetName())}
+	r := &volleyv1.AwsRecord{Kind: req.GetKind(), Name: request.Clip(req.GetName())}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_AwsRecordDelete{AwsRecordDelete: r}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteAwsRecordResponse{}, nil
 }

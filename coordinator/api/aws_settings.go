@@ -13,6 +13,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -106,7 +108,7 @@ func (s *awsSettingsService) PutAwsSettings(ctx context.Context, req *volleyv1.P
 		update.keepOthers(next, st.Aws().Settings())
 		return completeTaskVariables(next, st.Aws().Settings())
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.PutAwsSettingsResponse{Settings: presentAwsSettings(next)}, nil
 }
@@ -122,7 +124,7 @@ func (s *awsSettingsService) sealSecrets(secrets []*volleyv1.Secret) ([]*volleyv
 		if v.GetValue() != "" {
 			var err error
 			if out[i].Sealed, err = s.secrets.Seal(v.GetName(), v.GetValue()); err != nil {
-				return nil, toStatus(err)
+				return nil, request.ToStatus(err)
 			}
 		}
 	}
@@ -136,29 +138,29 @@ var errNoSecrets = status.Error(codes.FailedPrecondition, "this coordinator cann
 func completeTaskVariables(next, old *volleyv1.AwsSettings) error {
 	for _, v := range next.GetTaskSecrets() {
 		if slices.ContainsFunc(next.GetTaskEnv(), func(e *volleyv1.EnvVar) bool { return e.GetName() == v.GetName() }) {
-			return invalid("settings: %s is in task_env and in task_secrets: remove one", clip(v.GetName()))
+			return request.Invalid("settings: %s is in task_env and in task_secrets: remove one", request.Clip(v.GetName()))
 		}
 		if len(v.GetSealed()) > 0 {
 			continue
 		}
 		i := slices.IndexFunc(old.GetTaskSecrets(), func(o *volleyv1.Secret) bool { return o.GetName() == v.GetName() })
 		if i < 0 {
-			return invalid("settings.task_secrets: %s has no value, and had none before", clip(v.GetName()))
+			return request.Invalid("settings.task_secrets: %s has no value, and had none before", request.Clip(v.GetName()))
 		}
 		v.Sealed = old.GetTaskSecrets()[i].GetSealed()
 	}
 	if n := proto.Size(next); n > maxAwsSettingsBytes {
-		return invalid("settings: task_env and task_secrets have %d bytes, at most %d are allowed", n, maxAwsSettingsBytes)
+		return request.Invalid("settings: task_env and task_secrets have %d bytes, at most %d are allowed", n, maxAwsSettingsBytes)
 	}
 	return nil
 }
 
 func checkAwsSettings(s *volleyv1.AwsSettings) error {
 	if a := s.GetAccount(); a != "" && !awsAccountRE.MatchString(a) {
-		return invalid("settings.account %q: want 12 digits", clip(a))
+		return request.Invalid("settings.account %q: want 12 digits", request.Clip(a))
 	}
 	if name := s.GetHostImage(); name != "" && !hostImageRE.MatchString(name) {
-		return invalid("settings.host_image %q: want at most 255 ASCII characters without spaces", clip(name))
+		return request.Invalid("settings.host_image %q: want at most 255 ASCII characters without spaces", request.Clip(name))
 	}
 	for _, f := range []struct {
 		field      string
@@ -166,20 +168,20 @@ func checkAwsSettings(s *volleyv1.AwsSettings) error {
 	}{
 		{"max_array_size", s.GetMaxArraySize(), maxAwsArraySize},
 		{"max_ids_per_call", uint64(s.GetMaxIdsPerCall()), maxAwsIDsPerCall},
-		{"max_attempts", uint64(s.GetMaxAttempts()), maxAttempts},
-		{"max_dependencies", uint64(s.GetMaxDependencies()), maxDepends},
+		{"max_attempts", uint64(s.GetMaxAttempts()), jobspec.MaxAttempts},
+		{"max_dependencies", uint64(s.GetMaxDependencies()), jobspec.MaxDepends},
 	} {
 		if f.value > f.max {
-			return invalid("settings.%s %d: want at most %d, or 0 for the limit of AWS", f.field, f.value, f.max)
+			return request.Invalid("settings.%s %d: want at most %d, or 0 for the limit of AWS", f.field, f.value, f.max)
 		}
 	}
-	if err := checkEnv("settings.task_", s.GetTaskEnv()); err != nil {
+	if err := jobspec.CheckEnv("settings.task_", s.GetTaskEnv()); err != nil {
 		return err
 	}
 	seen := map[string]bool{}
 	for i, e := range s.GetTaskEnv() {
 		if seen[e.GetName()] {
-			return invalid("settings.task_env[%d] %s is there twice", i, clip(e.GetName()))
+			return request.Invalid("settings.task_env[%d] %s is there twice", i, request.Clip(e.GetName()))
 		}
 		seen[e.GetName()] = true
 	}
@@ -188,8 +190,8 @@ func checkAwsSettings(s *volleyv1.AwsSettings) error {
 		name, _ := awsid.SecretName(v.GetName())
 		secrets = append(secrets, &volleyv1.Secret{Name: name, Value: v.GetValue(), Sealed: v.GetSealed()})
 	}
-	if err := checkSecrets(&volleyv1.JobSpec{Secrets: secrets}); err != nil {
-		return invalid("settings.task_%s", status.Convert(err).Message())
+	if err := jobspec.CheckSecrets(&volleyv1.JobSpec{Secrets: secrets}); err != nil {
+		return request.Invalid("settings.task_%s", status.Convert(err).Message())
 	}
 	return nil
 }

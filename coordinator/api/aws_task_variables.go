@@ -11,15 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
-
-// maxValueFrom is the longest ARN, in bytes.
-const maxValueFrom = 2048
 
 var (
 	notInVariableRE = lazyregexp.New(`[^A-Za-z0-9]+`)
@@ -51,7 +49,7 @@ func addTaskVariables(spec *volleyv1.JobSpec, view *awsView, keeper *secret.Keep
 	}
 	for _, source := range sources {
 		if value, err := secretValue(stored, source.GetValue()); err != nil {
-			failAtStart(spec, fmt.Sprintf("ResourceInitializationError: unable to pull secrets: %s: %v", clip(source.GetKey()), err))
+			failAtStart(spec, fmt.Sprintf("ResourceInitializationError: unable to pull secrets: %s: %v", request.Clip(source.GetKey()), err))
 		} else {
 			spec.Secrets = append(spec.Secrets, &volleyv1.Secret{Name: source.GetKey(), Value: value})
 		}
@@ -104,7 +102,7 @@ func secretValue(stored []*volleyv1.Secret, valueFrom string) (string, error) {
 			return secretMember(stored[i], jsonKey)
 		}
 	}
-	return "", fmt.Errorf("Volley has no secret for its valueFrom: store one with `volley aws set --value-from %s`", clip(variableName(names[len(names)-1]))) //nolint:staticcheck // a name
+	return "", fmt.Errorf("Volley has no secret for its valueFrom: store one with `volley aws set --value-from %s`", request.Clip(variableName(names[len(names)-1]))) //nolint:staticcheck // a name
 }
 
 func variableName(name string) string {
@@ -118,7 +116,7 @@ func secretMember(s *volleyv1.Secret, key string) (string, error) {
 	}
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(s.GetValue()), &members) != nil || members[key] == nil { // the decoder's error may quote the secret
-		return "", fmt.Errorf("the secret %s is not a JSON object with the key %q", s.GetName(), clip(key))
+		return "", fmt.Errorf("the secret %s is not a JSON object with the key %q", s.GetName(), request.Clip(key))
 	}
 	value := string(members[key])
 	_ = json.Unmarshal(members[key], &value) // a number stays as it is written

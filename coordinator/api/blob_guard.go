@@ -9,8 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -28,8 +31,8 @@ type blobGuard struct {
 type userBlob struct{ user, digest string }
 
 // allowBlobs notes that the caller has the content of the blobs.
-func (g *blobGuard) allowBlobs(who caller, digests ...[]byte) {
-	if who.mayReadAllBlobs() {
+func (g *blobGuard) allowBlobs(who request.Caller, digests ...[]byte) {
+	if who.MayReadAllBlobs() {
 		return
 	}
 	now := time.Now()
@@ -39,27 +42,27 @@ func (g *blobGuard) allowBlobs(who caller, digests ...[]byte) {
 		g.allowed = map[userBlob]time.Time{}
 	}
 	for _, d := range digests {
-		g.allowed[userBlob{who.user, string(d)}] = now
+		g.allowed[userBlob{who.User, string(d)}] = now
 	}
 }
 
 // hiddenBlobs returns those of the digests that do not exist for the caller. It reads the jobs, newest
 // first, only for digests that the caller has not used lately.
 func (g *blobGuard) hiddenBlobs(ctx context.Context, eng Engine, digests ...[]byte) (map[string]bool, error) {
-	who, hidden := rightsOf(ctx), map[string]bool{}
-	if who.mayReadAllBlobs() {
+	who, hidden := request.RightsOf(ctx), map[string]bool{}
+	if who.MayReadAllBlobs() {
 		return hidden, nil
 	}
 	g.mu.Lock()
 	for _, d := range digests {
-		if _, ok := g.allowed[userBlob{who.user, string(d)}]; !ok {
+		if _, ok := g.allowed[userBlob{who.User, string(d)}]; !ok {
 			hidden[string(d)] = true
 		}
 	}
 	g.mu.Unlock()
 	if len(hidden) > 0 {
 		if err := dropReadableBlobs(ctx, eng, who, hidden); err != nil {
-			return nil, toStatus(err)
+			return nil, request.ToStatus(err)
 		}
 	}
 	g.allowBlobs(who, slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return hidden[string(d)] })...)
@@ -74,7 +77,7 @@ func (g *blobGuard) forgetUsedBefore(before time.Time) {
 }
 
 // dropReadableBlobs removes the digests of loaded images, of active definitions, and of jobs that who may read.
-func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[string]bool) error {
+func dropReadableBlobs(ctx context.Context, eng Engine, who request.Caller, digests map[string]bool) error {
 	drop := func(list [][]byte) {
 		for _, d := range list {
 			delete(digests, string(d))
@@ -99,7 +102,7 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[
 		var specs []*volleyv1.JobSpec
 		if err := eng.View(ctx, func(st *state.State) {
 			for _, id := range ids[first:] {
-				if j := st.Job(id); j != nil && who.accessTo(st, j) >= readJob {
+				if j := st.Job(id); j != nil && who.AccessTo(st, j) >= request.ReadJob {
 					specs = append(specs, j.Spec)
 				}
 			}
@@ -116,7 +119,7 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[
 
 // blobsOfJob returns the digests that a submit checks. A spec may have others, which prove nothing.
 func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
-	_, digests := dataset.BlobsOf(dataOf(spec))
+	_, digests := dataset.BlobsOf(points.DataOf(spec))
 	for _, in := range spec.GetInputs() {
 		if hasBlob(spec, in) {
 			digests = append(digests, in.GetDigest())
@@ -128,4 +131,20 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 // hasBlob is false for inputs that are used in place, or have no content.
 func hasBlob(spec *volleyv1.JobSpec, in *volleyv1.Input) bool {
 	return spec.GetWorkdir() == "" && in.GetExternal() == "" && in.GetLink() == "" && !in.GetDirectory()
+}
+
+// layerBlobs returns the digests of the layers that the coordinator keeps for a valid image: none for nil, or
+// for an image that workers pull from a registry.
+func layerBlobs(img *volleyv1.Image) (digests [][]byte) {
+	if img.GetRepository() != "" {
+		return nil
+	}
+	for _, v := range img.GetVariants() {
+		for _, layer := range v.GetLayers() {
+			if digest, err := imagespec.ParseDigest(layer.GetDigest()); err == nil {
+				digests = append(digests, digest)
+			}
+		}
+	}
+	return digests
 }

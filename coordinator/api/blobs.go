@@ -17,6 +17,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -43,7 +46,7 @@ func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMi
 		// collection.
 		has, err := s.store.Keep(d)
 		if err != nil {
-			return nil, toStatus(fmt.Errorf("digests[%d]: %w", n, err))
+			return nil, request.ToStatus(fmt.Errorf("digests[%d]: %w", n, err))
 		}
 		if has {
 			stored = append(stored, d)
@@ -74,20 +77,20 @@ const spaceCheckBytes = 16 << 20
 func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobRequest, volleyv1.PutBlobResponse]) error {
 	m, err := stream.Recv()
 	if errors.Is(err, io.EOF) {
-		return invalid("the stream ended before its first message, which has the digest")
+		return request.Invalid("the stream ended before its first message, which has the digest")
 	}
 	if err != nil {
 		return err
 	}
 	// Files of new jobs must not use the disk space reserved for running ones.
 	if err := s.engine.CheckSpace(); err != nil {
-		return toStatus(fmt.Errorf("store an input file: %w", err))
+		return request.ToStatus(fmt.Errorf("store an input file: %w", err))
 	}
 	digest := m.GetDigest()
 	existed, _ := s.store.Has(digest) // Create reports a bad digest
 	w, err := s.store.Create(digest)
 	if err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	for unchecked := 0; ; {
 		_, err := w.Write(m.GetData())
@@ -96,7 +99,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 		}
 		if err != nil {
 			w.Abort()
-			return toStatus(err)
+			return request.ToStatus(err)
 		}
 		if m, err = stream.Recv(); errors.Is(err, io.EOF) {
 			break
@@ -107,12 +110,12 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 		}
 	}
 	if err := w.Commit(); err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
-	who := rightsOf(stream.Context())
+	who := request.RightsOf(stream.Context())
 	s.guard.allowBlobs(who, digest)
 	if err := s.receipts.write(stream.Context(), who, digest, existed); err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
@@ -133,13 +136,13 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 		if !hasBlob(spec, in) {
 			continue
 		}
-		if err := s.checkStored(ctx, hidden, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, clip(in.GetPath()))); err != nil {
+		if err := s.checkStored(ctx, hidden, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, request.Clip(in.GetPath()))); err != nil {
 			return err
 		}
 		digests = append(digests, in.GetDigest())
 	}
 	for _, digest := range layerBlobs(spec.GetContainer().GetImage()) {
-		if err := s.checkStored(ctx, hidden, digest, "image "+clip(spec.GetContainer().GetImage().GetName())); err != nil {
+		if err := s.checkStored(ctx, hidden, digest, "image "+request.Clip(spec.GetContainer().GetImage().GetName())); err != nil {
 			return err
 		}
 		digests = append(digests, digest)
@@ -147,13 +150,13 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if s.peers == nil || len(digests) == 0 {
 		return nil
 	}
-	return toStatus(s.peers.Replicate(ctx, digests))
+	return request.ToStatus(s.peers.Replicate(ctx, digests))
 }
 
 // checkDataStored rejects a map whose data set was not uploaded. It returns the
 // digests of its blobs.
 func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
-	_, digests := dataset.BlobsOf(dataOf(spec))
+	_, digests := dataset.BlobsOf(points.DataOf(spec))
 	hidden, err := s.hiddenFromSubmit(ctx, digests)
 	if err != nil {
 		return nil, err
@@ -173,7 +176,7 @@ func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (m
 		return nil, nil //nolint:nilnil // none is hidden
 	}
 	hidden, err := s.guard.hiddenBlobs(ctx, s.engine, digests...)
-	who := rightsOf(ctx)
+	who := request.RightsOf(ctx)
 	for _, d := range digests {
 		if !hidden[string(d)] {
 			continue
@@ -199,22 +202,12 @@ func (s *BlobService) checkStored(ctx context.Context, hidden map[string]bool, d
 		}
 	}
 	if err != nil {
-		return toStatus(fmt.Errorf("%s: %w", field, err))
+		return request.ToStatus(fmt.Errorf("%s: %w", field, err))
 	}
 	if !has || hidden[string(digest)] {
 		return status.Errorf(codes.FailedPrecondition, "%s: its content %x was not stored: call PutBlob first", field, digest)
 	}
 	return nil
-}
-
-// addResultBlobs adds the digests of the blobs that are needed to read the
-// results of a job: its outputs and rows, and the data set of a map.
-func addResultBlobs(named map[string]bool, j *state.Job) {
-	j.StoredIn(named)
-	_, digests := dataset.BlobsOf(dataOf(j.Spec))
-	for _, digest := range digests {
-		named[string(digest)] = true
-	}
 }
 
 // GetBlob implements BlobService.
@@ -225,11 +218,11 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 		return err
 	}
 	if len(hidden) > 0 {
-		return toStatus(fmt.Errorf("%w: %.32x is not a file of a job that you may read", blob.ErrNotFound, req.GetDigest()))
+		return request.ToStatus(fmt.Errorf("%w: %.32x is not a file of a job that you may read", blob.ErrNotFound, req.GetDigest()))
 	}
 	f, err := s.Open(stream.Context(), req.GetDigest())
 	if err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	defer f.Close()
 	buf := make([]byte, 64<<10)
@@ -321,7 +314,7 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 					for _, digest := range layerBlobs(j.Spec.GetContainer().GetImage()) {
 						named[string(digest)] = true
 					}
-					addResultBlobs(named, j)
+					jobresults.AddResultBlobs(named, j)
 				}
 			}
 		}); err != nil {

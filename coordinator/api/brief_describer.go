@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -58,7 +59,7 @@ type describedJob struct {
 func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
 	ids, numbers := parseBriefIDs(req.GetJobIds())
 	out := &volleyv1.DescribeJobsResponse{Jobs: make([]*volleyv1.JobDetail, 0, len(ids)), Positions: make([]uint32, 0, len(ids))}
-	memory, described, who := briefMemoryFor(ctx, len(ids)), make([]describedJob, len(numbers)), rightsOf(ctx)
+	memory, described, who := briefMemoryFor(ctx, len(ids)), make([]describedJob, len(numbers)), request.RightsOf(ctx)
 	var hidden []int // in out.Jobs
 	var waiting []explanationKey
 	if err := bd.engine.ViewJobs(ctx, numbers, func(jobs []*state.BriefJob) {
@@ -70,7 +71,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 			if !job.seen {
 				p := j.Proto()
 				p.ImageWait = bd.images.WaitOfBrief(j)
-				d.Job, d.DependsOn = who.accessUnder(j.Open, j.Job).presentJob(p), dependenciesOf(j.Job)
+				d.Job, d.DependsOn = presentJob(who.AccessUnder(j.Open, j.Job), p), dependenciesOf(j.Job)
 				if req.GetWithSpec() {
 					d.Spec = j.Spec
 				}
@@ -88,7 +89,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 			out.Jobs, out.Positions = append(out.Jobs, d), append(out.Positions, id.position)
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	for _, d := range out.Jobs {
 		if d.Spec != nil {

@@ -5,16 +5,18 @@ package api
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/tags"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // CheckSettingRequest returns the error with which any coordinator refuses a request that stores a definition, queue, pool,
 // limit, share policy, record or tags, whatever its state. It is for dry runs. For other requests it returns nil.
-func CheckSettingRequest(request proto.Message) (err error) {
-	switch r := request.(type) {
+func CheckSettingRequest(req proto.Message) (err error) {
+	switch r := req.(type) {
 	case *volleyv1.RegisterDefinitionRequest:
-		_, err = checkDefinition(r.GetDefinition())
+		_, err = jobspec.CheckDefinition(r.GetDefinition())
 	case *volleyv1.PutQueueRequest:
 		_, err = checkedQueue(r.GetQueue())
 	case *volleyv1.PutPoolRequest:
@@ -27,7 +29,7 @@ func CheckSettingRequest(request proto.Message) (err error) {
 		err = checkAwsRecord(r.GetRecord())
 	case *volleyv1.ChangeTagsRequest:
 		if err = tags.Check(r.GetAdd()); err != nil {
-			err = invalid("%v", err)
+			err = request.Invalid("%v", err)
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,7 +39,7 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 		s.info(out)
 	}
 	out.TimeMs = time.Now().UnixMilli()
-	return out, toStatus(err)
+	return out, request.ToStatus(err)
 }
 
 // hasOnlyOldWorkers reports whether workers are connected, and none of them knows a feature.
@@ -65,7 +66,7 @@ func (s *clusterService) ListNodes(ctx context.Context, _ *volleyv1.ListNodesReq
 			nums = append(nums, w.Num)
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	for n, node := range out.Nodes {
 		addSessionState(s.workers, node, nums[n])
@@ -139,7 +140,7 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 	limit := int(req.GetLimit())
 	switch {
 	case limit > maxTasks:
-		return nil, invalid("limit %d is not in [1, %d]", limit, maxTasks)
+		return nil, request.Invalid("limit %d is not in [1, %d]", limit, maxTasks)
 	case limit == 0:
 		limit = defaultTasks
 	}

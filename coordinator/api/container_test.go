@@ -4,7 +4,6 @@ package api
 
 import (
 	"crypto/sha256"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // specWithImage has an image of one layer that is a blob.
@@ -55,30 +53,5 @@ func TestSubmitWithImage(t *testing.T) {
 	c.submit(specWithImage("layer"))
 	if n, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(time.Hour)); n != 0 || err != nil {
 		t.Errorf("%d layers were collected, %v", n, err)
-	}
-}
-
-// TestContainerDifferences: exactly the changes that make points run again are named.
-func TestContainerDifferences(t *testing.T) {
-	t.Parallel()
-	before := specWithImage("layer")
-	for want, change := range map[string]func(*volleyv1.JobSpec){
-		"": func(s *volleyv1.JobSpec) {
-			s.Container.Image.Name, s.Container.SharedMemoryBytes, s.Secrets = "b.tar", 1, []*volleyv1.Secret{{Name: imagespec.LoginSecret}}
-		},
-		"the image app.tar changed since job 1 (": func(s *volleyv1.JobSpec) { s.Container = specWithImage("other").Container },
-		"the image app.tar was removed":           func(s *volleyv1.JobSpec) { s.Container = nil },
-		"image.entrypoint changed":                func(s *volleyv1.JobSpec) { s.Container.Entrypoint = []string{"a"} },
-		"image.user changed":                      func(s *volleyv1.JobSpec) { s.Container.User = "root" },
-		"image.directory changed":                 func(s *volleyv1.JobSpec) { s.Container.Directory = "/a" },
-		"image.mounts changed":                    func(s *volleyv1.JobSpec) { s.Container.Mounts[0].ReadOnly = true },
-	} {
-		now := specWithImage("layer")
-		change(now)
-		got := differences(now, &earlierJob{id: 1, spec: before}, false)
-		same := sharding.JobIdentity(now) == sharding.JobIdentity(before)
-		if same != (want == "") || same != (len(got) == 0) || !strings.HasPrefix(strings.Join(got, "; "), want) {
-			t.Errorf("want %q: got %q, same identity: %t", want, got, same)
-		}
 	}
 }

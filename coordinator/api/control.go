@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -36,12 +37,12 @@ func (c *jobController) stopJob(ctx context.Context, id, reason string, terminat
 	if n := utf8.RuneCountInString(reason); n > maxReason {
 		return status.Errorf(codes.InvalidArgument, "reason has %d characters, at most %d are allowed", n, maxReason)
 	}
-	op := &journalv1.Cancel{Reason: reason, Terminate: terminate, User: rightsOf(ctx).user, KeepReasons: true}
+	op := &journalv1.Cancel{Reason: reason, Terminate: terminate, User: request.RightsOf(ctx).User, KeepReasons: true}
 	var refused error
-	if err := viewJobFor(ctx, c.engine, changeJob, id, func(_ *state.State, j *state.Job, task *uint64) {
+	if err := request.ViewJobFor(ctx, c.engine, request.ChangeJob, id, func(_ *state.State, j *state.Job, task *uint64) {
 		op.Job, op.Index = j.ID, task
 		if task != nil && j.Spec.GetMultiNode() != nil {
-			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
+			refused = request.Invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", request.Clip(id), j.IDString())
 		}
 	}); err != nil {
 		return err
@@ -50,19 +51,19 @@ func (c *jobController) stopJob(ctx context.Context, id, reason string, terminat
 		return refused
 	}
 	_, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
-	return toStatus(err)
+	return request.ToStatus(err)
 }
 
 // RerunJob implements JobService.
 func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
 	op := &journalv1.Rerun{FailedOnly: req.GetFailedOnly()}
-	who, err := callerOf(ctx)
+	who, err := request.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var refused error
-	if err := viewWholeJobFor(ctx, c.engine, changeJob, req.GetJobId(), func(st *state.State, j *state.Job) {
-		op.Job, refused = j.ID, who.checkMayRerun(st, j)
+	if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, req.GetJobId(), func(st *state.State, j *state.Job) {
+		op.Job, refused = j.ID, who.CheckMayRerun(st, j)
 	}); err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequ
 	}
 	r, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.RerunJobResponse{Children: r.Count}, nil
 }
@@ -83,12 +84,12 @@ const maxDelete = 1000
 // DeleteJobs implements JobService.
 func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobsRequest) (*volleyv1.DeleteJobsResponse, error) {
 	if n := len(req.GetJobIds()); n == 0 || n > maxDelete {
-		return nil, invalid("job_ids has %d entries, want 1 to %d", n, maxDelete)
+		return nil, request.Invalid("job_ids has %d entries, want 1 to %d", n, maxDelete)
 	}
 	op := &journalv1.Purge{Delete: true}
 	for _, id := range req.GetJobIds() {
 		var refused error
-		if err := viewWholeJobFor(ctx, c.engine, changeJob, id, func(st *state.State, j *state.Job) {
+		if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, id, func(st *state.State, j *state.Job) {
 			switch {
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
@@ -106,7 +107,7 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 	slices.Sort(op.Jobs)
 	op.Jobs = slices.Compact(op.Jobs)
 	if _, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: op}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteJobsResponse{}, nil
 }

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/definition"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -33,20 +35,20 @@ type definitionService struct {
 
 // RegisterDefinition implements DefinitionService.
 func (s *definitionService) RegisterDefinition(ctx context.Context, req *volleyv1.RegisterDefinitionRequest) (*volleyv1.RegisterDefinitionResponse, error) {
-	who, err := callerOf(ctx)
+	who, err := request.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d, err := checkDefinition(req.GetDefinition())
+	d, err := jobspec.CheckDefinition(req.GetDefinition())
 	if err != nil {
 		return nil, err
 	}
 	// The spec keeps the group that it names, or none: then each job gets its submitter's.
 	owner := &volleyv1.JobSpec{Group: d.GetSpec().GetGroup()}
-	if err := who.chooseGroup(owner); err != nil {
+	if err := who.ChooseGroup(owner); err != nil {
 		return nil, err
 	}
-	d.User, d.Group, d.ByOperator = who.user, owner.GetGroup(), who.isOperator()
+	d.User, d.Group, d.ByOperator = who.User, owner.GetGroup(), who.IsOperator()
 	if err := s.blobs.checkInputsStored(ctx, d.GetSpec()); err != nil {
 		return nil, err
 	}
@@ -54,7 +56,7 @@ func (s *definitionService) RegisterDefinition(ctx context.Context, req *volleyv
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_DefinitionRegister{DefinitionRegister: d}}, engine.Views{
 		After: func(st *state.State, r state.Result) { out.Definition = st.Definitions().Get(d.GetName(), r.Revision) },
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -64,9 +66,9 @@ func (s *definitionService) GetDefinition(ctx context.Context, req *volleyv1.Get
 	out := &volleyv1.GetDefinitionResponse{}
 	var refused error
 	if err := s.engine.View(ctx, func(st *state.State) {
-		out.Definition, refused = lookupDefinition(st, rightsOf(ctx), req.GetDefinition())
+		out.Definition, refused = lookupDefinition(st, request.RightsOf(ctx), req.GetDefinition())
 	}); err != nil || refused != nil {
-		return nil, toStatus(cmp.Or(err, refused))
+		return nil, request.ToStatus(cmp.Or(err, refused))
 	}
 	return out, nil
 }
@@ -75,9 +77,9 @@ func (s *definitionService) GetDefinition(ctx context.Context, req *volleyv1.Get
 func (s *definitionService) DeregisterDefinition(ctx context.Context, req *volleyv1.DeregisterDefinitionRequest) (*volleyv1.DeregisterDefinitionResponse, error) {
 	entry := &journalv1.Entry{Op: &journalv1.Entry_DefinitionDeregister{DefinitionDeregister: req.GetDefinition()}}
 	if err := doWithViews(ctx, s.engine, entry, engine.Views{Before: func(st *state.State) error {
-		return checkMayChangeDefinition(st, rightsOf(ctx), req.GetDefinition())
+		return checkMayChangeDefinition(st, request.RightsOf(ctx), req.GetDefinition())
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeregisterDefinitionResponse{}, nil
 }
@@ -96,7 +98,7 @@ func (s *definitionService) ListDefinitions(ctx context.Context, req *volleyv1.L
 		id, ours := strings.CutPrefix(string(token), order)
 		var ok bool
 		if name, revision, ok = definition.ParseID(id); err != nil || !ours || !ok || req.GetName() != "" && name != req.GetName() {
-			return nil, invalid("page_token %q does not belong to this listing: start again without one", clip(req.GetPageToken()))
+			return nil, request.Invalid("page_token %q does not belong to this listing: start again without one", request.Clip(req.GetPageToken()))
 		}
 	}
 	var found []*volleyv1.Definition
@@ -112,7 +114,7 @@ func (s *definitionService) ListDefinitions(ctx context.Context, req *volleyv1.L
 			found = append(found, d)
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	out, bytes := &volleyv1.ListDefinitionsResponse{}, 0
 	for i, d := range found {
@@ -145,15 +147,15 @@ func newestFirst(all *state.Definitions, active *bool, name string, revision uin
 
 // lookupDefinition resolves NAME:REVISION or NAME. Anybody may register a revision of any name, so a name
 // prefers the revisions of those whom the caller trusts.
-func lookupDefinition(st *state.State, who caller, id string) (*volleyv1.Definition, error) {
+func lookupDefinition(st *state.State, who request.Caller, id string) (*volleyv1.Definition, error) {
 	name, revision, ok := definition.ParseID(id)
 	if !ok {
-		return nil, invalid("definition %q: want NAME or NAME:REVISION, with a number from 1", clip(id))
+		return nil, request.Invalid("definition %q: want NAME or NAME:REVISION, with a number from 1", request.Clip(id))
 	}
 	found := st.Definitions().Get(name, revision)
 	if revision == 0 {
 		for d := range st.Definitions().Descending(new(true), name, math.MaxUint32) {
-			if !who.certified || d.GetByOperator() || d.GetUser() == who.user || slices.Contains(who.groups, d.GetGroup()) {
+			if !who.Certified || d.GetByOperator() || d.GetUser() == who.User || slices.Contains(who.Groups, d.GetGroup()) {
 				return d, nil
 			}
 			found = cmp.Or(found, d)
@@ -165,16 +167,16 @@ func lookupDefinition(st *state.State, who caller, id string) (*volleyv1.Definit
 	case revision == 0 && st.Definitions().Newest(name) != 0:
 		return nil, status.Errorf(codes.NotFound, "definition %q has no active revision: `volley definition ls --all %[1]s` lists the others", name)
 	}
-	return nil, status.Errorf(codes.NotFound, "there is no definition %q: `volley definition ls` lists them", clip(id))
+	return nil, status.Errorf(codes.NotFound, "there is no definition %q: `volley definition ls` lists them", request.Clip(id))
 }
 
 // checkMayChangeDefinition refuses all but the owner of NAME:REVISION, the leaders of its group and operators.
-func checkMayChangeDefinition(st *state.State, who caller, id string) error {
+func checkMayChangeDefinition(st *state.State, who request.Caller, id string) error {
 	if _, revision, ok := definition.ParseID(id); !ok || revision == 0 {
-		return invalid("definition %q: want NAME:REVISION, with a number from 1", clip(id))
+		return request.Invalid("definition %q: want NAME:REVISION, with a number from 1", request.Clip(id))
 	}
 	d, err := lookupDefinition(st, who, id)
-	if err != nil || who.isOperator() || d.GetUser() == who.user || slices.Contains(who.leads, d.GetGroup()) {
+	if err != nil || who.IsOperator() || d.GetUser() == who.User || slices.Contains(who.Leads, d.GetGroup()) {
 		return err
 	}
 	return status.Errorf(codes.PermissionDenied, "definition %s belongs to %s: only they, the leaders of its group and operators may change it", id, cmp.Or(d.GetUser(), "an operator"))

@@ -13,8 +13,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/rows"
@@ -26,7 +30,7 @@ type jobDescriber struct {
 	engine  Engine
 	workers Workers
 	images  *dispatch.Images
-	points  *pointCache
+	points  *points.Cache
 	outputs *OutputStore
 	logs    *logFetcher
 	brief   *briefDescriber
@@ -52,16 +56,16 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	var specs []*volleyv1.JobSpec
 	running := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
-	var stored storedOutputs
+	var stored jobresults.StoredOutputs
 	mayLackRows := map[*volleyv1.RecordCounts][]state.RowChunk{}
-	who := rightsOf(ctx)
+	who := request.RightsOf(ctx)
 	err := jd.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
 		if len(req.GetJobIds()) <= maxAdvised { // advice scans all nodes for each job
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
 		for _, id := range req.GetJobIds() {
-			job, index, task, ok := lookupJob(st, who, id)
+			job, index, task, ok := request.LookupJob(st, who, id)
 			if !ok {
 				continue
 			}
@@ -69,10 +73,10 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: who.accessTo(st, j).presentJob(liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
-				stored.add(j, d.Child)
+				stored.Add(j, d.Child)
 				if l := st.Running(j, index); l != nil {
 					running[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
 				}
@@ -94,13 +98,13 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		}
 	})
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
-	jd.outputs.fill(ctx, stored)
+	jd.outputs.Fill(ctx, stored)
 	// The state does not tell rows from the errors that workers write. In a map that has asked for
 	// nothing by record, errors alone must not turn the table of its tasks into one of records.
 	for counts, chunks := range mayLackRows {
-		counts.HasRows = containsRow(ctx, jd.outputs.blobs, chunks)
+		counts.HasRows = containsRow(ctx, jd.outputs.Blobs, chunks)
 	}
 	for c, h := range running {
 		now := jd.workers.Task(h.worker, h.ref)
@@ -119,10 +123,10 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if d.Child == nil || specs[n].GetSpace() == nil {
 			continue
 		}
-		if p, err := jd.points.get(jobs[n], specs[n]); err == nil {
-			_ = p.openData(ctx, jd.outputs.blobs) // without it the task has no parameters
-			d.Child.Params = p.params(d.Child.GetIndex())
-			p.close()
+		if p, err := jd.points.Get(jobs[n], specs[n]); err == nil {
+			_ = p.OpenData(ctx, jd.outputs.Blobs) // without it the task has no parameters
+			d.Child.Params = p.Params(d.Child.GetIndex())
+			p.Close()
 		}
 	}
 	// Specs and results may be megabytes each. An error that says what to do is
@@ -156,7 +160,7 @@ func allRowChunks(j *state.Job) []state.RowChunk {
 // up to the first row. What cannot be read counts as a row, so that listing the records reports the cause.
 func containsRow(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk) bool {
 	found := errors.New("found a row")
-	return eachRow(ctx, blobs, chunks, func(e rows.Entry) error {
+	return jobresults.EachRow(ctx, blobs, chunks, func(e rows.Entry) error {
 		if !e.Failed && len(e.Text) > 0 {
 			return found
 		}
@@ -176,7 +180,7 @@ func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
 		case d.Index != nil:
 			dep.JobId = fmt.Sprintf("%d:%d", d.GetJob(), d.GetIndex())
 		default:
-			dep.JobId = formatID(d.GetJob())
+			dep.JobId = request.FormatID(d.GetJob())
 		}
 		out = append(out, dep)
 	}
@@ -242,4 +246,23 @@ func (jd *jobDescriber) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at
 	case err != nil:
 		a.NoWorkdir = "node " + at.name + " did not respond"
 	}
+}
+
+// withoutSecrets returns the spec for responses: its secrets have names only.
+func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	if len(spec.GetSecrets()) == 0 {
+		return spec
+	}
+	// Not a clone: a spec may have a manifest of megabytes.
+	out := &volleyv1.JobSpec{}
+	m := out.ProtoReflect()
+	spec.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		m.Set(f, v)
+		return true
+	})
+	out.Secrets = nil
+	for _, v := range spec.GetSecrets() {
+		out.Secrets = append(out.Secrets, &volleyv1.Secret{Name: v.GetName()})
+	}
+	return out
 }

@@ -3,7 +3,7 @@
 // Package api implements the gRPC services for clients on top of the engine's
 // commands and views. It has no durable state, only caches of points and plans.
 //
-// [Server] assembles one type for each group of calls: submitter and planner,
+// [Server] assembles one type for each group of calls: submitter,
 // jobController, jobDescriber, jobLister, resultLister, explainer, logService
 // and [WatchService] for jobs; clusterService, nodeService, queueService,
 // limitService and [BlobService] for the rest.
@@ -13,16 +13,8 @@
 // package engine).
 //
 // Work that grows with the number of points, such as rendering parameters or
-// comparing with earlier jobs, runs here and not in the engine's goroutine.
-// Views copy what is needed, a page at a time.
-//
-// # Maps
-//
-// A map with Map.data is planned by record. recordMatcher compares its records
-// with those of earlier jobs, taskFormer forms its tasks from theirs and from
-// what is left, and rowCarrier makes it refer to their rows. recordLister joins
-// the rows with the records' fields. A plan is kept for the submit that follows
-// it.
+// comparing with earlier jobs, runs in the call's goroutine and not in the engine's.
+// It is in the packages points, jobspec, jobresults and planner of coordinator/internal.
 //
 // # Blocking
 //
@@ -45,8 +37,8 @@
 // # Ownership
 //
 // Package auth decides by role who may make a call. What a caller may do with
-// one job is decided here, by caller.accessTo, in the view that resolves the
-// job. A call that reads or changes a job uses viewJobFor; one that everybody
+// one job is decided by request.Caller.AccessTo, in the view that resolves the
+// job. A call that reads or changes a job uses request.ViewJobFor; one that everybody
 // may make passes its response through redact, which keeps only publicFields.
 // Access is checked when a call begins, so a stream outlasts a change of policy.
 // Results are reused from the caller's own jobs only, and blobGuard keeps the

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -20,7 +21,7 @@ import (
 type eventReader struct {
 	engine Engine
 	log    *eventlog.Log
-	who    caller
+	who    request.Caller
 	req    *volleyv1.ListEventsRequest
 
 	// query is that of the next page. Its Until is set once the end of the call is known.
@@ -34,20 +35,20 @@ type eventReader struct {
 	buffer   []eventlog.Entry
 }
 
-func newEventReader(e Engine, log *eventlog.Log, who caller, req *volleyv1.ListEventsRequest) (*eventReader, error) {
+func newEventReader(e Engine, log *eventlog.Log, who request.Caller, req *volleyv1.ListEventsRequest) (*eventReader, error) {
 	r := &eventReader{engine: e, log: log, who: who, req: req, query: eventlog.Query{Since: req.GetSince()}, first: &volleyv1.ListEventsResponse{}, earliest: req.GetSince()}
 	if req.GetSince() < 0 {
-		return nil, invalid("since %d is negative", req.GetSince())
+		return nil, request.Invalid("since %d is negative", req.GetSince())
 	}
 	for _, s := range req.GetStates() {
 		if s < volleyv1.JobState_JOB_STATE_SUBMITTED || s > volleyv1.JobState_JOB_STATE_FAILED {
-			return nil, invalid("states has %d, which is no state of a job", s)
+			return nil, request.Invalid("states has %d, which is no state of a job", s)
 		}
 	}
 	if req.GetAfter() != "" {
 		after, ok := eventlog.ParsePosition(req.GetAfter())
 		if !ok {
-			return nil, invalid("after %q is not the id of an event, such as 812-3 or 812-3-17", clip(req.GetAfter()))
+			return nil, request.Invalid("after %q is not the id of an event, such as 812-3 or 812-3-17", request.Clip(req.GetAfter()))
 		}
 		r.query.After = &after
 	}
@@ -63,7 +64,7 @@ func (r *eventReader) resolveRequest(ctx context.Context) error {
 	}
 	newest := r.log.Newest()
 	if r.query.After != nil && r.query.After.Compare(newest) > 0 {
-		return invalid("after %q: there is no such event yet, the newest is before %v: is the id from another cluster?", r.req.GetAfter(), newest)
+		return request.Invalid("after %q: there is no such event yet, the newest is before %v: is the id from another cluster?", r.req.GetAfter(), newest)
 	}
 	if ended || !r.req.GetFollow() {
 		r.query.Until = &newest
@@ -74,9 +75,9 @@ func (r *eventReader) resolveRequest(ctx context.Context) error {
 func (r *eventReader) resolveJob(ctx context.Context) (ended bool, err error) {
 	id := r.req.GetJobId()
 	if id == "" {
-		return false, toStatus(r.engine.View(ctx, func(*state.State) {}))
+		return false, request.ToStatus(r.engine.View(ctx, func(*state.State) {}))
 	}
-	err = viewJob(ctx, r.engine, id, func(st *state.State, j *state.Job, task *uint64) {
+	err = request.ViewJob(ctx, r.engine, id, func(st *state.State, j *state.Job, task *uint64) {
 		r.query.Job, r.first.JobId, r.earliest = j.ID, j.IDString(), max(r.earliest, j.Created)
 		if task != nil && (j.Array || j.MultiNode() != nil) {
 			r.task, r.first.JobId = task, indexedID(j, *task)
@@ -160,7 +161,7 @@ func (r *eventReader) lookUpJobsAndNodes(ctx context.Context, entries []eventlog
 	jobs, nodes = map[uint64]*eventJob{}, map[uint32]string{}
 	for i := range entries {
 		if e := &entries[i]; jobs[e.Job] == nil {
-			jobs[e.Job] = &eventJob{id: formatID(e.Job)}
+			jobs[e.Job] = &eventJob{id: request.FormatID(e.Job)}
 		}
 		nodes[entries[i].Worker] = ""
 	}
@@ -169,7 +170,7 @@ func (r *eventReader) lookUpJobsAndNodes(ctx context.Context, entries []eventlog
 	err = r.engine.View(ctx, func(st *state.State) {
 		for id, known := range jobs {
 			if j := st.Job(id); j != nil {
-				known.JobSummary, known.hidden = state.SummaryOf(j), r.who.accessTo(st, j) == seeJob
+				known.JobSummary, known.hidden = state.SummaryOf(j), r.who.AccessTo(st, j) == request.SeeJob
 			} else {
 				purged = append(purged, id)
 			}
@@ -182,7 +183,7 @@ func (r *eventReader) lookUpJobsAndNodes(ctx context.Context, entries []eventlog
 		ended, open = r.hasEnded(st), st.ShareSettings().Policy().GetOpen()
 	})
 	if err != nil {
-		return nil, nil, false, toStatus(err)
+		return nil, nil, false, request.ToStatus(err)
 	}
 	// Only now: the view may have seen a purge before it was durable.
 	for _, id := range purged {
@@ -192,7 +193,7 @@ func (r *eventReader) lookUpJobsAndNodes(ctx context.Context, entries []eventlog
 			continue
 		}
 		j := &state.Job{User: summary.User, Spec: &volleyv1.JobSpec{Group: summary.Group, Shared: summary.Shared}}
-		jobs[id].JobSummary, jobs[id].hidden = *summary, r.who.accessUnder(open, j) == seeJob
+		jobs[id].JobSummary, jobs[id].hidden = *summary, r.who.AccessUnder(open, j) == request.SeeJob
 	}
 	return jobs, nodes, ended, nil
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -37,7 +38,7 @@ type eventService struct {
 
 // ListEvents implements EventService.
 func (s *eventService) ListEvents(req *volleyv1.ListEventsRequest, stream grpc.ServerStreamingServer[volleyv1.ListEventsResponse]) error {
-	r, err := newEventReader(s.engine, s.log, rightsOf(stream.Context()), req)
+	r, err := newEventReader(s.engine, s.log, request.RightsOf(stream.Context()), req)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (s *eventService) waitForEvents(ctx context.Context, after eventlog.Positio
 		case <-changed:
 			return nil
 		case <-ctx.Done():
-			return causeOr(ctx, toStatus(ctx.Err()))
+			return causeOr(ctx, request.ToStatus(ctx.Err()))
 		case <-s.closed:
 			return errStopping
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/render"
@@ -137,7 +138,7 @@ func TestEventsOfPurgedJobs(t *testing.T) {
 	c.cancel("1")
 	c.apply(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: []uint64{1}}}})
 	for user, reason := range map[string]string{"ann": "enough", "sam": ""} {
-		r, err := newEventReader(c.engine, c.log, caller{user: user, role: pki.Submitter, certified: true}, &volleyv1.ListEventsRequest{JobId: "1"})
+		r, err := newEventReader(c.engine, c.log, request.Caller{User: user, Role: pki.Submitter, Certified: true}, &volleyv1.ListEventsRequest{JobId: "1"})
 		if err == nil {
 			err = r.resolveRequest(c.Ctx)
 		}
@@ -163,7 +164,7 @@ func TestEventsThatAreGone(t *testing.T) {
 	t.Parallel()
 	c := newEventCluster(t, 3)
 	c.submit(single("first"))
-	slow, err := newEventReader(c.engine, c.log, caller{}, &volleyv1.ListEventsRequest{Follow: true})
+	slow, err := newEventReader(c.engine, c.log, request.Caller{}, &volleyv1.ListEventsRequest{Follow: true})
 	if err != nil {
 		t.Fatal(err)
 	}

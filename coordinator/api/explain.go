@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/starttime"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -43,7 +44,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var question starttime.Question
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
-		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+		return request.ViewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
@@ -54,7 +55,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else if task == nil {
 				out.Remarks = j.Remarks()
 			}
-			if rightsOf(ctx).accessTo(st, j) == seeJob {
+			if request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob {
 				redactExplanation(out, j, task)
 			}
 			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
@@ -104,7 +105,7 @@ func (e *explainer) estimateStart(ctx context.Context, turn *volleyv1.Turn, q st
 	now := time.Now()
 	r, ok := e.starts.Estimate(q, now, func() *starttime.Model {
 		var m *starttime.Model
-		if err := viewJobByNumber(ctx, e.engine, q.Job, func(st *state.State, j *state.Job) {
+		if err := request.ViewJobByNumber(ctx, e.engine, q.Job, func(st *state.State, j *state.Job) {
 			m = starttime.Capture(st, j, now.UnixMilli())
 		}); err != nil {
 			return nil // the explanation is of use without it

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -70,7 +71,7 @@ func (c *explanationCache) explainAll(ctx context.Context, keys []explanationKey
 			missing = append(missing, key)
 			continue
 		}
-		out[formatID(key.job)] = e.response
+		out[request.FormatID(key.job)] = e.response
 		if !e.renewing && e.expires.Sub(now) < explanationLifetime/2 {
 			e.renewing = true
 			c.entries[key], aging = e, append(aging, key)
@@ -98,7 +99,7 @@ func (c *explanationCache) explainAndCache(ctx context.Context, keys []explanati
 	group.SetLimit(maxExplaining)
 	for _, key := range keys {
 		group.Go(func() error {
-			id := formatID(key.job)
+			id := request.FormatID(key.job)
 			e, err := c.explain(ctx, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})
 			if err != nil {
 				return err

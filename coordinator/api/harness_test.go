@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -102,7 +103,7 @@ func (c *cluster) submit(spec *volleyv1.JobSpec) string {
 // number of a job that exists.
 func (c *cluster) number(id string) (n uint64) {
 	c.Helper()
-	c.View(func(s *state.State) { n, _, _, _ = lookupJob(s, caller{}, id) })
+	c.View(func(s *state.State) { n, _, _, _ = request.LookupJob(s, request.Caller{}, id) })
 	return n
 }
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/why"
@@ -115,7 +116,7 @@ func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint6
 	if failed || multi != nil && multi.Phase == state.MultiNodeFailed {
 		switch {
 		case task != nil && failed:
-			e.Reason = fmt.Sprintf("%s %s has failed", taskNoun(j), indexedID(j, *task))
+			e.Reason = fmt.Sprintf("%s %s has failed", request.TaskNoun(j), indexedID(j, *task))
 		case j.Proto().GetCancelled():
 			e.Reason = "job " + j.IDString() + " was stopped"
 			if user := j.Proto().GetCancelledBy(); user != "" {
@@ -159,4 +160,18 @@ func redactFailures(groups []*volleyv1.FailureGroup) (merged []*volleyv1.Failure
 	}
 	slices.SortStableFunc(merged, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
 	return merged
+}
+
+// presentJob returns the job as a caller with this access sees it. job is not changed: watchers share it.
+func presentJob(a request.Access, job *volleyv1.Job) *volleyv1.Job {
+	switch a {
+	case request.SeeJob:
+		job = redact(job)
+		job.Hidden, job.ReadOnly = true, true
+	case request.ReadJob:
+		job = proto.CloneOf(job)
+		job.ReadOnly = true
+	case request.ChangeJob:
+	}
+	return job
 }

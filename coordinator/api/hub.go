@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -241,7 +242,7 @@ func (t *topic) read(ctx context.Context) (r jobReading) {
 	err := t.hub.engine.View(ctx, func(st *state.State) {
 		j := st.Job(t.job)
 		if j == nil {
-			r.err = notFound(formatID(t.job))
+			r.err = request.NotFound(request.FormatID(t.job))
 			return
 		}
 		t.hub.mu.Lock()
@@ -249,7 +250,7 @@ func (t *topic) read(ctx context.Context) (r jobReading) {
 		r = t.hub.read(st, j)
 	})
 	if err != nil {
-		r.err = toStatus(err)
+		r.err = request.ToStatus(err)
 	}
 	return r
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/image/imagespec"
@@ -39,7 +40,7 @@ type imageService struct {
 func (s *imageService) ListImages(ctx context.Context, req *volleyv1.ListImagesRequest) (*volleyv1.ListImagesResponse, error) {
 	out := &volleyv1.ListImagesResponse{}
 	if err := s.engine.View(ctx, func(st *state.State) { out.Loaded = st.LoadedImages() }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	if !req.GetLoadedOnly() {
 		out.Nodes = s.nodes.Nodes()
@@ -50,7 +51,7 @@ func (s *imageService) ListImages(ctx context.Context, req *volleyv1.ListImagesR
 // PullImage implements ImageService.
 func (s *imageService) PullImage(ctx context.Context, req *volleyv1.PullImageRequest) (*volleyv1.PullImageResponse, error) {
 	if n := len(req.GetLogin()); n > maxLoginBytes {
-		return nil, invalid("login has %d bytes, at most %d are allowed", n, maxLoginBytes)
+		return nil, request.Invalid("login has %d bytes, at most %d are allowed", n, maxLoginBytes)
 	}
 	img, err := s.checkImage(ctx, req.GetImage())
 	if err != nil {
@@ -68,7 +69,7 @@ func (s *imageService) PullImage(ctx context.Context, req *volleyv1.PullImageReq
 			able[w.Num] = support != nil && support.GetRefusal() == "" && imagespec.Variant(img, w.Hello.GetPlatform()) != nil
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.PullImageResponse{NodeIds: s.nodes.Pull(&volleyv1.ImagePull{Image: img, Login: req.GetLogin()}, able)}, nil
 }
@@ -80,10 +81,10 @@ func (s *imageService) LoadImage(ctx context.Context, req *volleyv1.LoadImageReq
 		return nil, err
 	}
 	if n := proto.Size(img); n > maxLoadedImageBytes {
-		return nil, invalid("image: its list of layers and its configuration have %d bytes, at most %d are allowed", n, maxLoadedImageBytes)
+		return nil, request.Invalid("image: its list of layers and its configuration have %d bytes, at most %d are allowed", n, maxLoadedImageBytes)
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_ImagePut{ImagePut: img}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.LoadImageResponse{}, nil
 }
@@ -92,7 +93,7 @@ func (s *imageService) LoadImage(ctx context.Context, req *volleyv1.LoadImageReq
 // blobs, a majority of the coordinators has them afterwards.
 func (s *imageService) checkImage(ctx context.Context, given *volleyv1.Image) (*volleyv1.Image, error) {
 	if err := imagespec.Validate(given); err != nil {
-		return nil, invalid("image.%v", err)
+		return nil, request.Invalid("image.%v", err)
 	}
 	img := &volleyv1.Image{}
 	data, err := proto.Marshal(given)
@@ -100,24 +101,24 @@ func (s *imageService) checkImage(ctx context.Context, given *volleyv1.Image) (*
 		err = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, img)
 	}
 	if err != nil {
-		return nil, invalid("image: %v", err)
+		return nil, request.Invalid("image: %v", err)
 	}
 	digests := layerBlobs(img)
 	for _, digest := range digests {
-		if err := s.blobs.checkStored(ctx, nil, digest, "image "+clip(img.GetName())); err != nil {
+		if err := s.blobs.checkStored(ctx, nil, digest, "image "+request.Clip(img.GetName())); err != nil {
 			return nil, err
 		}
 	}
 	if s.blobs.peers != nil && len(digests) > 0 {
 		err = s.blobs.peers.Replicate(ctx, digests)
 	}
-	return img, toStatus(err)
+	return img, request.ToStatus(err)
 }
 
 // RemoveImage implements ImageService.
 func (s *imageService) RemoveImage(ctx context.Context, req *volleyv1.RemoveImageRequest) (*volleyv1.RemoveImageResponse, error) {
 	if req.GetImage() == "" {
-		return nil, invalid("image is empty: want a name, or the beginning of a digest")
+		return nil, request.Invalid("image is empty: want a name, or the beginning of a digest")
 	}
 	all, err := s.ListImages(ctx, &volleyv1.ListImagesRequest{})
 	if err != nil {
@@ -125,21 +126,21 @@ func (s *imageService) RemoveImage(ctx context.Context, req *volleyv1.RemoveImag
 	}
 	selected, err := imagespec.Select(req.GetImage(), all)
 	if err != nil {
-		return nil, invalid("image: %v", err)
+		return nil, request.Invalid("image: %v", err)
 	}
 	var user string
 	if err := s.engine.View(ctx, func(st *state.State) { user = jobUsingImage(st, req.GetImage(), selected) }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	switch {
 	case user != "":
-		return nil, status.Errorf(codes.FailedPrecondition, "job %s uses the image %s and has not ended: wait for it, or cancel it", user, clip(req.GetImage()))
+		return nil, status.Errorf(codes.FailedPrecondition, "job %s uses the image %s and has not ended: wait for it, or cancel it", user, request.Clip(req.GetImage()))
 	case len(selected.IDs) == 0:
-		return nil, status.Errorf(codes.NotFound, "the image %s is not loaded, and no connected node has it", clip(req.GetImage()))
+		return nil, status.Errorf(codes.NotFound, "the image %s is not loaded, and no connected node has it", request.Clip(req.GetImage()))
 	}
 	for _, name := range selected.Loaded {
 		if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_ImageDelete{ImageDelete: &journalv1.ImageDelete{Name: name}}}); err != nil {
-			return nil, toStatus(err)
+			return nil, request.ToStatus(err)
 		}
 	}
 	return &volleyv1.RemoveImageResponse{NodeIds: s.nodes.Remove(selected.IDs), WasLoaded: len(selected.Loaded) > 0}, nil

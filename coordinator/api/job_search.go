@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -19,7 +20,7 @@ import (
 // the cursor and stops when the page is full.
 type jobSearch struct {
 	req *volleyv1.ListJobsRequest
-	who caller
+	who request.Caller
 	// order is that of the cursors; after is nil for the first page.
 	order string
 	after *cursor

@@ -9,15 +9,15 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/tags"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -51,13 +51,13 @@ func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitReq
 	if s.permits == nil {
 		return status.Error(codes.Unimplemented, "this coordinator does not grant permits")
 	}
-	who, err := callerOf(stream.Context())
+	who, err := request.CallerOf(stream.Context())
 	if err != nil {
 		return err
 	}
-	owner := state.Owner{User: who.user}
-	if len(who.groups) > 0 {
-		owner.Group = who.groups[0] // outside of it, the user would have a second share
+	owner := state.Owner{User: who.User}
+	if len(who.Groups) > 0 {
+		owner.Group = who.Groups[0] // outside of it, the user would have a second share
 	}
 	return s.permits.ServePermits(owner, stream)
 }
@@ -65,18 +65,18 @@ func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitReq
 // PutLimit implements LimitService.
 func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*volleyv1.PutLimitResponse, error) {
 	if req.GetCreate() && req.GetChange() {
-		return nil, invalid("create and change exclude each other: set neither to create or replace the limit")
+		return nil, request.Invalid("create and change exclude each other: set neither to create or replace the limit")
 	}
 	l, err := checkLimit(req.GetLimit())
 	if err != nil {
 		return nil, err
 	}
 	if err := s.putIfUnchanged(ctx, &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}, req.GetExpected()); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	if req.GetResume() && s.permits != nil {
 		if err := s.permits.ResumeLimit(ctx, l.GetName()); err != nil {
-			return nil, toStatus(err)
+			return nil, request.ToStatus(err)
 		}
 	}
 	return &volleyv1.PutLimitResponse{Limit: l}, nil
@@ -101,8 +101,8 @@ func (s *limitService) putIfUnchanged(ctx context.Context, op *journalv1.LimitPu
 
 // DeleteLimit implements LimitService.
 func (s *limitService) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitRequest) (*volleyv1.DeleteLimitResponse, error) {
-	if !limitRE.MatchString(req.GetName()) {
-		return nil, invalid("name %q is not a valid limit name: %s", clip(req.GetName()), limitNames)
+	if !jobspec.LimitRE.MatchString(req.GetName()) {
+		return nil, request.Invalid("name %q is not a valid limit name: %s", request.Clip(req.GetName()), jobspec.LimitNames)
 	}
 	if !req.GetForce() {
 		if err := s.checkUnused(ctx, req.GetName()); err != nil {
@@ -111,7 +111,7 @@ func (s *limitService) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimi
 	}
 	op := &journalv1.LimitDelete{Name: req.GetName(), Force: req.GetForce()}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitDelete{LimitDelete: op}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteLimitResponse{}, nil
 }
@@ -126,7 +126,7 @@ func (s *limitService) checkUnused(ctx context.Context, name string) error {
 		}
 	})
 	if err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	if jobs > 0 {
 		return status.Errorf(codes.FailedPrecondition, "limit %q: %s that %s not ended %s requests under it: wait for them or cancel them, or force it: their requests are then refused",
@@ -154,7 +154,7 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 			}
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	out := &volleyv1.ListLimitsResponse{}
 	for _, l := range limits {
@@ -200,33 +200,20 @@ const (
 	maxAmount   = 1_000_000_000_000
 	minWindowMS = 100
 	maxWindowMS = 366 * 24 * 3600 * 1000
-	// maxUses is how many limits a job may name.
-	maxUses = 8
-	// maxLimitKey is the maximum length of a domain name.
-	maxLimitKey = 253
-	// maxSpacingMS is an hour.
-	maxSpacingMS = 3600 * 1000
 )
-
-var (
-	limitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
-	dimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
-)
-
-const limitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"
 
 // checkLimit validates a limit and returns a copy with defaults filled in.
 // Unknown fields are dropped, so that they do not reach the journal.
 func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 	switch {
-	case !limitRE.MatchString(l.GetName()):
-		return nil, invalid("limit.name %q: %s", clip(l.GetName()), limitNames)
+	case !jobspec.LimitRE.MatchString(l.GetName()):
+		return nil, request.Invalid("limit.name %q: %s", request.Clip(l.GetName()), jobspec.LimitNames)
 	case len(l.GetRates()) > maxRates:
-		return nil, invalid("limit.rates has %d entries, at most %d are allowed", len(l.GetRates()), maxRates)
+		return nil, request.Invalid("limit.rates has %d entries, at most %d are allowed", len(l.GetRates()), maxRates)
 	case l.GetNonReplenishable() && !render.HasConcurrency(l):
-		return nil, invalid("limit.non_replenishable: limit %s has no slots that could be used up: give it a concurrency", l.GetName())
+		return nil, request.Invalid("limit.non_replenishable: limit %s has no slots that could be used up: give it a concurrency", l.GetName())
 	case len(l.GetRates()) == 0 && !render.HasConcurrency(l):
-		return nil, invalid("limit %s has neither rates nor a concurrency, and would limit nothing: give it one; to stop all use, pause a limit", l.GetName())
+		return nil, request.Invalid("limit %s has neither rates nor a concurrency, and would limit nothing: give it one; to stop all use, pause a limit", l.GetName())
 	}
 	out := &volleyv1.Limit{
 		Name: l.GetName(), Concurrency: l.GetConcurrency(), Paused: l.GetPaused(),
@@ -235,9 +222,9 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		Tags: tags.Sorted(l.GetTags()), AwsJson: l.GetAwsJson(),
 	}
 	if err := tags.Check(out.GetTags()); err != nil {
-		return nil, invalid("limit: %v", err)
+		return nil, request.Invalid("limit: %v", err)
 	}
-	if err := checkLength("limit.aws_json", l.GetAwsJson(), maxAwsJSON); err != nil {
+	if err := jobspec.CheckLength("limit.aws_json", l.GetAwsJson(), jobspec.MaxAwsJSON); err != nil {
 		return nil, err
 	}
 	for n, r := range l.GetRates() {
@@ -251,7 +238,7 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		if same := slices.IndexFunc(out.Rates, func(o *volleyv1.Rate) bool {
 			return o.GetDimension() == r.GetDimension() && o.GetWindowMs() == r.GetWindowMs() && o.GetCalendar() == r.GetCalendar()
 		}); same >= 0 {
-			return nil, invalid("limit.rates[%d] is of %s in %s, as limit.rates[%d] is: keep the smaller amount", n, r.GetDimension(), formatWindow(r), same)
+			return nil, request.Invalid("limit.rates[%d] is of %s in %s, as limit.rates[%d] is: keep the smaller amount", n, r.GetDimension(), formatWindow(r), same)
 		}
 		out.Rates = append(out.Rates, r)
 	}
@@ -269,39 +256,39 @@ func checkModes(l *volleyv1.Limit) error {
 	windows := slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() == 0 })
 	switch {
 	case l.GetShadow() && len(l.GetRates()) == 0:
-		return invalid("limit.shadow: limit %s has no rates, and a concurrency is enforced even in shadow mode: give it a rate", l.GetName())
+		return request.Invalid("limit.shadow: limit %s has no rates, and a concurrency is enforced even in shadow mode: give it a rate", l.GetName())
 	case l.GetAdaptive() && !windows:
-		return invalid("limit.adaptive: limit %s has no rate to adapt: give it one with a window, as 600 in a minute", l.GetName())
+		return request.Invalid("limit.adaptive: limit %s has no rate to adapt: give it one with a window, as 600 in a minute", l.GetName())
 	case l.GetTarget() > 0 && !l.GetAdaptive():
-		return invalid("limit.target: limit %s is not adaptive, so it ignores the number of requests in flight: make it adaptive, or set a concurrency", l.GetName())
+		return request.Invalid("limit.target: limit %s is not adaptive, so it ignores the number of requests in flight: make it adaptive, or set a concurrency", l.GetName())
 	case l.GetCredit() && !slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetDimension() != state.Requests && r.GetCalendar() == 0 }):
-		return invalid("limit.credit: every request of limit %s costs what it asked for, so there is nothing to credit: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
+		return request.Invalid("limit.credit: every request of limit %s costs what it asked for, so there is nothing to credit: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
 	case !l.GetKeyed():
 		return nil
 	case render.HasConcurrency(l):
-		return invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be enforced per key: create a separate limit for it", l.GetName(), l.GetConcurrency())
+		return request.Invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be enforced per key: create a separate limit for it", l.GetName(), l.GetConcurrency())
 	case calendar >= 0:
-		return invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", calendar, formatWindow(l.GetRates()[calendar]))
+		return request.Invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", calendar, formatWindow(l.GetRates()[calendar]))
 	case burst >= 0:
-		return invalid("limit.keyed: limit.rates[%d] has a burst of %d, and permits of a key are spread evenly: leave the burst out", burst, l.GetRates()[burst].GetBurst())
+		return request.Invalid("limit.keyed: limit.rates[%d] has a burst of %d, and permits of a key are spread evenly: leave the burst out", burst, l.GetRates()[burst].GetBurst())
 	}
 	return nil
 }
 
 func checkRate(n int, r *volleyv1.Rate) error {
 	switch ms, amount := r.GetWindowMs(), r.GetAmount(); {
-	case !dimensionRE.MatchString(r.GetDimension()) || r.GetDimension() == "name" || r.GetDimension() == "key":
-		return invalid("limit.rates[%d].dimension %q: 1 to 63 lower-case letters, digits, '-' and '_', beginning with a letter, and neither \"name\" nor \"key\"", n, clip(r.GetDimension()))
+	case !jobspec.DimensionRE.MatchString(r.GetDimension()) || r.GetDimension() == "name" || r.GetDimension() == "key":
+		return request.Invalid("limit.rates[%d].dimension %q: 1 to 63 lower-case letters, digits, '-' and '_', beginning with a letter, and neither \"name\" nor \"key\"", n, request.Clip(r.GetDimension()))
 	case amount == 0:
-		return invalid("limit.rates[%d].amount is 0: to stop all use, pause the limit", n)
+		return request.Invalid("limit.rates[%d].amount is 0: to stop all use, pause the limit", n)
 	case amount > maxAmount:
-		return invalid("limit.rates[%d].amount %d is more than %d: leave the rate out if nothing is to be limited", n, amount, uint64(maxAmount))
+		return request.Invalid("limit.rates[%d].amount %d is more than %d: leave the rate out if nothing is to be limited", n, amount, uint64(maxAmount))
 	case r.GetCalendar() != 0:
 		return checkCalendar(n, r)
 	case ms < minWindowMS || ms > maxWindowMS:
-		return invalid("limit.rates[%d].window_ms %d is not in [%d, %d], which is 100ms to 366 days", n, ms, minWindowMS, int64(maxWindowMS))
+		return request.Invalid("limit.rates[%d].window_ms %d is not in [%d, %d], which is 100ms to 366 days", n, ms, minWindowMS, int64(maxWindowMS))
 	case r.GetBurst() > amount:
-		return invalid("limit.rates[%d].burst %d is more than its amount %d", n, r.GetBurst(), amount)
+		return request.Invalid("limit.rates[%d].burst %d is more than its amount %d", n, r.GetBurst(), amount)
 	}
 	return nil
 }
@@ -309,11 +296,11 @@ func checkRate(n int, r *volleyv1.Rate) error {
 func checkCalendar(n int, r *volleyv1.Rate) error {
 	switch c := r.GetCalendar(); {
 	case c != volleyv1.Calendar_CALENDAR_DAY && c != volleyv1.Calendar_CALENDAR_MONTH:
-		return invalid("limit.rates[%d].calendar %d is not known: there are CALENDAR_DAY and CALENDAR_MONTH", n, c)
+		return request.Invalid("limit.rates[%d].calendar %d is not known: there are CALENDAR_DAY and CALENDAR_MONTH", n, c)
 	case r.GetWindowMs() != 0:
-		return invalid("limit.rates[%d] has both calendar and window_ms %d: set only one of them", n, r.GetWindowMs())
+		return request.Invalid("limit.rates[%d] has both calendar and window_ms %d: set only one of them", n, r.GetWindowMs())
 	case r.GetBurst() != 0:
-		return invalid("limit.rates[%d].burst %d: all of %s may be used at once: leave the burst out", n, r.GetBurst(), formatWindow(r))
+		return request.Invalid("limit.rates[%d].burst %d: all of %s may be used at once: leave the burst out", n, r.GetBurst(), formatWindow(r))
 	}
 	return nil
 }
@@ -333,58 +320,6 @@ func formatWindow(r *volleyv1.Rate) string {
 		}
 	}
 	return text
-}
-
-// checkLimitUses validates the limits field of a spec. The state checks that
-// the limits exist and can grant the costs.
-func checkLimitUses(spec *volleyv1.JobSpec) error {
-	switch n := len(spec.GetLimits()); {
-	case n == 0:
-		return nil
-	case n > maxUses:
-		return invalid("limits has %d entries, at most %d are allowed", n, maxUses)
-	case spec.GetMultiNode() != nil:
-		return invalid("limits is for single tasks: the ranks of a multi-node job start together, and would wait for each other's permits")
-	}
-	for n, u := range spec.GetLimits() {
-		if !limitRE.MatchString(u.GetName()) {
-			return invalid("limits[%d]: %q is not the name of a limit: %s", n, clip(u.GetName()), limitNames)
-		}
-		if slices.ContainsFunc(spec.GetLimits()[:n], func(o *volleyv1.LimitUse) bool { return o.GetName() == u.GetName() }) {
-			return invalid("limits[%d]: %s is there twice", n, u.GetName())
-		}
-		if err := checkLimitKey(n, u); err != nil {
-			return err
-		}
-		for k, c := range u.GetCosts() {
-			switch {
-			case c.GetDimension() == state.Requests:
-				return invalid("limits[%d]: a task always costs one of %q: leave it out", n, state.Requests)
-			case !dimensionRE.MatchString(c.GetDimension()):
-				return invalid("limits[%d]: %q is not a valid dimension: want 1 to 63 lower-case letters, digits, '-' and '_'", n, clip(c.GetDimension()))
-			case c.GetAmount() == 0:
-				return invalid("limits[%d]: a cost of 0 %s: leave it out", n, c.GetDimension())
-			case slices.ContainsFunc(u.GetCosts()[:k], func(o *volleyv1.Cost) bool { return o.GetDimension() == c.GetDimension() }):
-				return invalid("limits[%d]: the cost of %s is there twice", n, c.GetDimension())
-			}
-		}
-	}
-	return nil
-}
-
-// checkLimitKey validates the key and spacing of a use of a limit.
-func checkLimitKey(n int, u *volleyv1.LimitUse) error {
-	switch key, ms := u.GetKey(), u.GetSpacingMs(); {
-	case len(key) > maxLimitKey:
-		return invalid("limits[%d].key has %d bytes, at most %d are allowed: name the domain, not the whole URL", n, len(key), maxLimitKey)
-	case strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) }):
-		return invalid("limits[%d].key %q has unprintable characters", n, clip(key))
-	case ms < 0 || ms > maxSpacingMS:
-		return invalid("limits[%d].spacing_ms %d is not in [0, %d], which is up to an hour", n, ms, maxSpacingMS)
-	case ms > 0 && key == "":
-		return invalid("limits[%d].spacing_ms is for limits with keys, and no key is named", n)
-	}
-	return nil
 }
 
 const (
@@ -424,17 +359,17 @@ func limitsOfEnv(list []requestLimit, field string, env []*volleyv1.EnvVar) []re
 }
 
 func (u *requestLimit) check(l *state.Limit) error {
-	how := fmt.Sprintf("'volley limit create %s --rate 600/1m'", clip(u.name))
+	how := fmt.Sprintf("'volley limit create %s --rate 600/1m'", request.Clip(u.name))
 	if u.crawl {
-		how = fmt.Sprintf("'volley limit create %s --per-key --rate 1/2s'", clip(u.name))
+		how = fmt.Sprintf("'volley limit create %s --per-key --rate 1/2s'", request.Clip(u.name))
 	}
 	switch {
 	case l == nil:
-		return invalid("%s: there is no limit %q: make it with %s, or correct the name", u.field, clip(u.name), how)
+		return request.Invalid("%s: there is no limit %q: make it with %s, or correct the name", u.field, request.Clip(u.name), how)
 	case u.crawl && !l.Limit.GetKeyed():
-		return invalid("%s: limit %q is shared by all sites, but a crawler needs a rate for each site: create a limit with --per-key", u.field, u.name)
+		return request.Invalid("%s: limit %q is shared by all sites, but a crawler needs a rate for each site: create a limit with --per-key", u.field, u.name)
 	case !u.crawl && l.Limit.GetKeyed():
-		return invalid("%s: limit %q has its rates for each key, but requests to a URL have no key: create a limit without --per-key", u.field, u.name)
+		return request.Invalid("%s: limit %q has its rates for each key, but requests to a URL have no key: create a limit without --per-key", u.field, u.name)
 	}
 	return nil
 }

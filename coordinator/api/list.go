@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -34,13 +35,13 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 	if err := checkList(req); err != nil {
 		return nil, err
 	}
-	who, err := callerOf(ctx)
+	who, err := request.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if req.GetMine() {
-		if req.User = who.user; req.GetUser() == "" {
-			return nil, invalid("mine: the caller is unknown: name the user")
+		if req.User = who.User; req.GetUser() == "" {
+			return nil, request.Invalid("mine: the caller is unknown: name the user")
 		}
 	}
 	if req.GetSort() == volleyv1.JobSort_JOB_SORT_NEXT_TO_START {
@@ -65,7 +66,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 	for complete := false; !complete; {
 		if err := l.engine.View(ctx, func(st *state.State) {
 			if byMeaning {
-				search.found, complete = findMeantFirst(st, rightsOf(ctx), req.GetName(), after, size+1), true
+				search.found, complete = findMeantFirst(st, request.RightsOf(ctx), req.GetName(), after, size+1), true
 			} else if complete = search.searchMore(st, jobsPerSearchStep); !complete {
 				return
 			}
@@ -76,44 +77,44 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				}
 				// An earlier step may have found a job that has since changed, or was deleted.
 				if j := st.Job(c.id); j != nil && (byMeaning || matchesList(req, j, search.sortTime(j))) {
-					out.Jobs = append(out.Jobs, who.accessTo(st, j).presentJob(liveJob(st, j, l.images)))
+					out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images)))
 				}
 			}
 		}); err != nil {
-			return nil, toStatus(err)
+			return nil, request.ToStatus(err)
 		}
 	}
 	return out, nil
 }
 
-func (l *jobLister) listNextToStart(ctx context.Context, who caller, req *volleyv1.ListJobsRequest, size int) (*volleyv1.ListJobsResponse, error) {
+func (l *jobLister) listNextToStart(ctx context.Context, who request.Caller, req *volleyv1.ListJobsRequest, size int) (*volleyv1.ListJobsResponse, error) {
 	if req.GetPageToken() != "" {
-		return nil, invalid("page_token %q: sort %s has one page only", clip(req.GetPageToken()), req.GetSort())
+		return nil, request.Invalid("page_token %q: sort %s has one page only", request.Clip(req.GetPageToken()), req.GetSort())
 	}
 	out := &volleyv1.ListJobsResponse{}
 	if err := l.engine.View(ctx, func(st *state.State) {
 		for _, id := range findNextToStart(st, who, req, size) {
 			j := st.Job(id)
-			out.Jobs = append(out.Jobs, who.accessTo(st, j).presentJob(liveJob(st, j, l.images)))
+			out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images)))
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
 
 func checkList(req *volleyv1.ListJobsRequest) error {
 	if _, ok := volleyv1.JobSort_name[int32(req.GetSort())]; !ok {
-		return invalid("sort %s is not known", req.GetSort())
+		return request.Invalid("sort %s is not known", req.GetSort())
 	}
 	if req.GetMine() && req.GetUser() != "" {
-		return invalid("mine and user %q exclude each other", clip(req.GetUser()))
+		return request.Invalid("mine and user %q exclude each other", request.Clip(req.GetUser()))
 	}
 	if req.GetSince() < 0 || req.GetUntil() < 0 {
-		return invalid("since %d and until %d must not be negative: they are Unix milliseconds", req.GetSince(), req.GetUntil())
+		return request.Invalid("since %d and until %d must not be negative: they are Unix milliseconds", req.GetSince(), req.GetUntil())
 	}
 	if star := strings.IndexByte(req.GetName(), '*'); star >= 0 && star != len(req.GetName())-1 {
-		return invalid("name %q: '*' may be at the end only", clip(req.GetName()))
+		return request.Invalid("name %q: '*' may be at the end only", request.Clip(req.GetName()))
 	}
 	return checkStates(req.GetStates())
 }
@@ -121,7 +122,7 @@ func checkList(req *volleyv1.ListJobsRequest) error {
 func checkStates(states []volleyv1.JobState) error {
 	for n, st := range states {
 		if _, ok := volleyv1.JobState_name[int32(st)]; !ok || st == volleyv1.JobState_JOB_STATE_UNSPECIFIED {
-			return invalid("states[%d] %s is not a state", n, st)
+			return request.Invalid("states[%d] %s is not a state", n, st)
 		}
 	}
 	return nil
@@ -162,8 +163,8 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 }
 
 // mayMatch reports false if the request filters by something that the caller may not see of the job.
-func mayMatch(st *state.State, who caller, req *volleyv1.ListJobsRequest, j *state.Job) bool {
-	return req.GetDefinition() == "" && req.GetShareIdentifier() == "" || who.accessTo(st, j) > seeJob
+func mayMatch(st *state.State, who request.Caller, req *volleyv1.ListJobsRequest, j *state.Job) bool {
+	return req.GetDefinition() == "" && req.GetShareIdentifier() == "" || who.AccessTo(st, j) > request.SeeJob
 }
 
 // listedState is the state of a job as the request means its states.
@@ -231,5 +232,5 @@ func parseToken(token, order string) (c cursor, err error) {
 			return c, nil
 		}
 	}
-	return cursor{}, invalid("page_token %q does not belong to this listing: start again without one", clip(token))
+	return cursor{}, request.Invalid("page_token %q does not belong to this listing: start again without one", request.Clip(token))
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -75,7 +76,7 @@ func (f *logFetcher) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequ
 			cancel()
 		}
 	}
-	return toStatus(first)
+	return request.ToStatus(first)
 }
 
 // readStream sends one stream of an attempt. It reads from the node that ran it
@@ -268,7 +269,7 @@ func (n *nodeLogs) read(ctx context.Context, at attemptLocation, send func(*voll
 		break
 	}
 	if sent || !n.begun && status.Code(n.err) == codes.FailedPrecondition && len(n.fetcher.workers.OutputStores(at.worker)) == 0 {
-		return toStatus(n.err)
+		return request.ToStatus(n.err)
 	}
 	return n.fetcher.copyAttempt(ctx, n.req, at, n.req.GetTailBytes(), nil, func(which volleyv1.LogStream, b []byte) error {
 		return send(&volleyv1.TaskOutput{Stream: which, Data: bytes.Clone(b)}) // b may be reused

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -37,7 +38,7 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 	var ranks *rankLogs
 	end := func() {}
 	defer func() { end() }()
-	if err := viewJobFor(stream.Context(), s.engine, readJob, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
+	if err := request.ViewJobFor(stream.Context(), s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
 		end = s.followers.begin(j.ID, task)
 		if task == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
 			ranks = newRankLogs(s, j, req, stream)
@@ -47,7 +48,7 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 	}
 	if req.GetQuery() != nil {
 		if ranks != nil {
-			return invalid("query is for one rank: name it, as in %s#0", clip(req.GetJobId()))
+			return request.Invalid("query is for one rank: name it, as in %s#0", request.Clip(req.GetJobId()))
 		}
 		return s.sendExcerpt(req, stream)
 	}
@@ -98,7 +99,7 @@ func (s *logService) sendExcerpt(req *volleyv1.ReadLogsRequest, stream grpc.Serv
 		return status.Errorf(codes.FailedPrecondition, "the worker on node %s is too old to give times of output: upgrade it, or use `volley logs`", at.name)
 	}
 	if err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	x := &volleyv1.LogExcerpt{}
 	if err := proto.Unmarshal(answer, x); err != nil {
@@ -122,7 +123,7 @@ func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.S
 	ctx := stream.Context()
 	end := func() {}
 	defer func() { end() }()
-	if err := viewWholeJobFor(ctx, s.engine, readJob, req.GetJobId(), func(_ *state.State, j *state.Job) {
+	if err := request.ViewWholeJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job) {
 		r.job, r.more = j.ID, true
 		end = s.followers.begin(j.ID, nil)
 	}); err != nil {
@@ -155,7 +156,7 @@ func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.R
 		var wait bool
 		var refused error
 		var published <-chan struct{}
-		err := viewJobFor(ctx, s.engine, readJob, id, func(st *state.State, j *state.Job, task *uint64) {
+		err := request.ViewJobFor(ctx, s.engine, request.ReadJob, id, func(st *state.State, j *state.Job, task *uint64) {
 			at, wait, refused = locateAttempt(st, j, task, req, after)
 			if !wait {
 				return
@@ -175,7 +176,7 @@ func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.R
 		select {
 		case <-published:
 		case <-ctx.Done():
-			return at, toStatus(ctx.Err())
+			return at, request.ToStatus(ctx.Err())
 		case <-s.hub.closed:
 			return at, errStopping
 		}
@@ -214,22 +215,22 @@ func streamsOf(req *volleyv1.ReadLogsRequest) []volleyv1.LogStream {
 
 func checkLogs(req *volleyv1.ReadLogsRequest) error {
 	if req.GetTailBytes() < 0 {
-		return invalid("tail_bytes %d must not be negative", req.GetTailBytes())
+		return request.Invalid("tail_bytes %d must not be negative", req.GetTailBytes())
 	}
 	if req.GetTailBytes() > 0 && len(req.GetAfter()) > 0 {
-		return invalid("after and tail_bytes exclude each other")
+		return request.Invalid("after and tail_bytes exclude each other")
 	}
 	for n, p := range req.GetAfter() {
 		if p.GetAttempt() == 0 || p.GetBytes() < 0 {
-			return invalid("after[%d] needs an attempt, and 0 bytes or more", n)
+			return request.Invalid("after[%d] needs an attempt, and 0 bytes or more", n)
 		}
 	}
 	for n, which := range req.GetStreams() {
 		if which != volleyv1.LogStream_LOG_STREAM_STDOUT && which != volleyv1.LogStream_LOG_STREAM_STDERR {
-			return invalid("streams[%d] %s must be STDOUT or STDERR", n, which)
+			return request.Invalid("streams[%d] %s must be STDOUT or STDERR", n, which)
 		}
 		if slices.Contains(req.GetStreams()[:n], which) {
-			return invalid("streams[%d] %s is there twice", n, which)
+			return request.Invalid("streams[%d] %s is there twice", n, which)
 		}
 	}
 	return checkLogQuery(req)
@@ -248,15 +249,15 @@ func checkLogQuery(req *volleyv1.ReadLogsRequest) error {
 	case q == nil:
 		return nil
 	case req.GetFollow() || req.GetTailBytes() > 0 || len(req.GetStreams())+len(req.GetAfter()) > 0:
-		return invalid("query excludes streams, follow, tail_bytes and after")
+		return request.Invalid("query excludes streams, follow, tail_bytes and after")
 	case q.GetStream() < 0 || q.GetStream() > volleyv1.LogStream_LOG_STREAM_STDERR:
-		return invalid("query.stream %s must be STDOUT or STDERR, or not set", q.GetStream())
+		return request.Invalid("query.stream %s must be STDOUT or STDERR, or not set", q.GetStream())
 	case q.GetOffset() < 0:
-		return invalid("query.offset %d must not be negative", q.GetOffset())
+		return request.Invalid("query.offset %d must not be negative", q.GetOffset())
 	case q.GetLength() < 0 || q.GetLength() > maxExcerptBytes:
-		return invalid("query.length %d is not in [0, %d]", q.GetLength(), maxExcerptBytes)
+		return request.Invalid("query.length %d is not in [0, %d]", q.GetLength(), maxExcerptBytes)
 	case len(q.GetBeforeMs()) > maxQueryTimes:
-		return invalid("query.before_ms has %d times, at most %d are allowed", len(q.GetBeforeMs()), maxQueryTimes)
+		return request.Invalid("query.before_ms has %d times, at most %d are allowed", len(q.GetBeforeMs()), maxQueryTimes)
 	}
 	return nil
 }
@@ -279,19 +280,19 @@ type attemptLocation struct {
 // id names the job or task by number.
 func (at attemptLocation) id() string {
 	if at.task {
-		return formatID(at.job) + ":" + strconv.FormatUint(at.index, 10)
+		return request.FormatID(at.job) + ":" + strconv.FormatUint(at.index, 10)
 	}
-	return formatID(at.job)
+	return request.FormatID(at.job)
 }
 
 // locateAttempt finds the attempt that a request names. wait reports that it
 // has not started but still may.
 func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptLocation, wait bool, err error) {
 	if task == nil && j.Array {
-		return at, false, invalid("job_id %q has %d tasks: name one, as in %s:0", clip(req.GetJobId()), j.Size, j.IDString())
+		return at, false, request.Invalid("job_id %q has %d tasks: name one, as in %s:0", request.Clip(req.GetJobId()), j.Size, j.IDString())
 	}
 	at.job = j.ID
-	name := clip(req.GetJobId())
+	name := request.Clip(req.GetJobId())
 	if task != nil {
 		at.index, at.task = *task, true
 		name = indexedID(j, *task)

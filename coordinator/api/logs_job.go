@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -60,7 +61,7 @@ type loggedTask struct {
 
 // locate finds the output of the next tasks.
 func (r *jobLogs) locate(ctx context.Context) (tasks []loggedTask, err error) {
-	err = viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+	err = request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		nodes := map[uint32]bool{}
 		for scanned := 0; scanned < maxScan && len(tasks) < logPageTasks; scanned++ {
 			if scanned&0x3ff == 0 {
@@ -118,7 +119,7 @@ func (r *jobLogs) readPage(ctx context.Context, tasks []loggedTask) error {
 		}
 		switch st := status.Convert(err); {
 		case ctx.Err() != nil:
-			return toStatus(ctx.Err())
+			return request.ToStatus(ctx.Err())
 		case r.failed != nil:
 			return r.failed
 		case err != nil && (t.deleted || st.Code() != codes.NotFound):

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -88,7 +89,7 @@ type rankEnd struct {
 func (r *rankLogs) recordEnd(ctx context.Context, e rankEnd) error {
 	switch st := status.Convert(e.err); {
 	case ctx.Err() != nil:
-		return toStatus(ctx.Err())
+		return request.ToStatus(ctx.Err())
 	case e.err == nil:
 		r.sent = true
 	case r.lost == nil:
@@ -102,7 +103,7 @@ const ranksPerView = 1024
 
 // locate finds the output of up to ranksPerView ranks, starting at *next.
 func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptLocation, err error) {
-	err = viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+	err = request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		for n := 0; n < ranksPerView && *next < r.size; n++ {
 			at, _, err := locateAttempt(st, j, next, r.req, 0)
 			if err == nil && at.attempt > 0 {
@@ -119,7 +120,7 @@ func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptLoc
 // next attempt when the job is retried.
 func (r *rankLogs) follow(ctx context.Context) error {
 	if r.size > maxFollowedRanks {
-		return invalid("job_id %q has %d ranks, at most %d can be followed at once: name one, as in %d#0", clip(r.req.GetJobId()), r.size, maxFollowedRanks, r.job)
+		return request.Invalid("job_id %q has %d ranks, at most %d can be followed at once: name one, as in %d#0", request.Clip(r.req.GetJobId()), r.size, maxFollowedRanks, r.job)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	f := rankFollower{rankLogs: r, after: make([]uint32, r.size), active: map[uint64]bool{}, ends: make(chan rankEnd)}
@@ -151,7 +152,7 @@ func (f *rankFollower) loop(ctx context.Context) error {
 		var waits bool
 		var published <-chan struct{}
 		f.none = nil // ranks that had not started may have by now
-		err := viewJobByNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
+		err := request.ViewJobByNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
 			if w == nil {
 				w, _ = f.hub.watch(st, j, defaultInterval)
 			}
@@ -195,7 +196,7 @@ func (f *rankFollower) loop(ctx context.Context) error {
 			}
 		case <-published:
 		case <-ctx.Done():
-			return toStatus(ctx.Err())
+			return request.ToStatus(ctx.Err())
 		case <-f.hub.closed:
 			return errStopping
 		}

@@ -152,31 +152,6 @@ func TestLongListingTakesSeveralViews(t *testing.T) {
 	}
 }
 
-// TestComparableJobs: results are found behind any number of waiting jobs of the name.
-func TestComparableJobs(t *testing.T) {
-	t.Parallel()
-	for _, others := range []int{0, 3 * recentJobs} { // either list may be the shorter one
-		m := newManyJobs(t)
-		for range others {
-			m.succeed(m.submit("other", "ada"))
-		}
-		var want []uint64
-		for n := range 2 * recentJobs {
-			job := m.submit("a", "ada")
-			if n%40 == 0 {
-				m.succeed(job)
-			}
-			if n%40 == 0 || n >= recentJobs {
-				want = append(want, job)
-			}
-		}
-		slices.Reverse(want)
-		if got := comparableJobs(m.State, caller{}, "a"); !slices.Equal(got, want) {
-			t.Errorf("after %d other jobs: got %v, want %v", others, got, want)
-		}
-	}
-}
-
 // TestSubmitNeedsNoView: each view would wait for the disk once more.
 func TestSubmitNeedsNoView(t *testing.T) {
 	t.Parallel()
@@ -216,7 +191,6 @@ func BenchmarkManyJobs(b *testing.B) {
 			{"list-prefix", list(&volleyv1.ListJobsRequest{Name: "b*"})},
 			{"queues", func() { m.JobIndex().Queues() }},
 			{"limits", func() { countJobsPerLimit(m.State) }},
-			{"reuse", func() { comparableJobs(m.State, caller{}, "a") }},
 			{"freeze", func() { m.Freeze() }},
 		} {
 			b.Run(fmt.Sprintf("op=%s/jobs=%d", bb.op, jobs), func(b *testing.B) {

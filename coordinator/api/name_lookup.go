@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -32,11 +33,11 @@ func isNameLookup(req *volleyv1.ListJobsRequest) bool {
 
 // findMeantFirst returns at most limit jobs of a name after the cursor, which is nil for the first page: the one
 // that the name means to the caller, then the others, newest first.
-func findMeantFirst(st *state.State, who caller, name string, after *cursor, limit int) (found []cursor) {
+func findMeantFirst(st *state.State, who request.Caller, name string, after *cursor, limit int) (found []cursor) {
 	var meant uint64
 	below := uint64(math.MaxUint64)
 	if after == nil {
-		if meant = who.jobNamed(st, name); meant == 0 {
+		if meant = who.JobNamed(st, name); meant == 0 {
 			return nil
 		}
 		found = append(found, cursor{nameLookupOrder, int64(meant), meant})

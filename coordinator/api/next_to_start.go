@@ -6,13 +6,14 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // findNextToStart returns the first matching jobs that wait for room, at most limit: those that are queued on
 // a worker, and then by tier one of each owner in turn, in the fair order. It reads a bounded number of each class.
-func findNextToStart(st *state.State, who caller, req *volleyv1.ListJobsRequest, limit int) (found []uint64) {
+func findNextToStart(st *state.State, who request.Caller, req *volleyv1.ListJobsRequest, limit int) (found []uint64) {
 	matches := func(id uint64) bool {
 		j := st.Job(id)
 		return matchesList(req, j, j.Created) && mayMatch(st, who, req, j)

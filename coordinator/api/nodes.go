@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -33,10 +35,10 @@ const maxDrainMS = 366 * 24 * 3600 * 1000
 // DrainNode implements NodeService.
 func (s *nodeService) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequest) (*volleyv1.DrainNodeResponse, error) {
 	if req.DeadlineMs != nil && (req.GetDeadlineMs() < 0 || req.GetDeadlineMs() > maxDrainMS) {
-		return nil, invalid("deadline_ms %d is not in [0, %d]", req.GetDeadlineMs(), int64(maxDrainMS))
+		return nil, request.Invalid("deadline_ms %d is not in [0, %d]", req.GetDeadlineMs(), int64(maxDrainMS))
 	}
 	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
-		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
+		return nil, request.Invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
 	id, err := resolveNode(ctx, s.engine, req.GetNode())
 	if err != nil {
@@ -81,15 +83,15 @@ func (s *nodeService) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRe
 	}
 	if node.GetState() == volleyv1.NodeState_NODE_STATE_DISCONNECTED {
 		if !req.GetForce() {
-			return nil, toStatus(fmt.Errorf("node %q: %w: its worker may come back: stop the worker first, or if its machine is gone, use `volley node rm --force`",
+			return nil, request.ToStatus(fmt.Errorf("node %q: %w: its worker may come back: stop the worker first, or if its machine is gone, use `volley node rm --force`",
 				node.GetName(), state.ErrConflict))
 		}
 		if err := s.declareLost(ctx, id); err != nil {
-			return nil, toStatus(err)
+			return nil, request.ToStatus(err)
 		}
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: []string{id}}}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.RemoveNodeResponse{Node: node}, nil
 }
@@ -113,7 +115,7 @@ const maxPreemptMS = 3600 * 1000
 
 // PreemptNode implements NodeService.
 func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNodeRequest) (*volleyv1.PreemptNodeResponse, error) {
-	if err := checkRange("in_ms", req.GetInMs(), maxPreemptMS); err != nil {
+	if err := jobspec.CheckRange("in_ms", req.GetInMs(), maxPreemptMS); err != nil {
 		return nil, err
 	}
 	id, err := resolveNode(ctx, s.engine, req.GetNode())
@@ -125,7 +127,7 @@ func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNode
 		return nil, err
 	}
 	if !s.workers.Preempt(worker, time.Duration(req.GetInMs())*time.Millisecond) {
-		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not connected", clip(req.GetNode()))
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not connected", request.Clip(req.GetNode()))
 	}
 	node, err := s.describeNode(ctx, id)
 	if err != nil {
@@ -136,7 +138,7 @@ func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNode
 
 func (s *nodeService) changeNode(ctx context.Context, id string, e *journalv1.Entry) (*volleyv1.Node, error) {
 	if _, err := s.engine.Do(ctx, e); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return s.describeNode(ctx, id)
 }
@@ -150,7 +152,7 @@ func (s *nodeService) describeNode(ctx context.Context, id string) (*volleyv1.No
 			out, num = nodeOf(st, w, st.SpotPools(time.Now().UnixMilli())), w.Num
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	if out == nil {
 		return nil, noNode(id)
@@ -162,7 +164,7 @@ func (s *nodeService) describeNode(ctx context.Context, id string) (*volleyv1.No
 // CordonDevice implements NodeService.
 func (s *nodeService) CordonDevice(ctx context.Context, req *volleyv1.CordonDeviceRequest) (*volleyv1.CordonDeviceResponse, error) {
 	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
-		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
+		return nil, request.Invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
 	d, err := s.setCordon(ctx, req.GetDevice(), true, req.GetReason())
 	if err != nil {
@@ -188,7 +190,7 @@ func (s *nodeService) setCordon(ctx context.Context, name string, cordon bool, r
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceCordon{
 		DeviceCordon: &journalv1.DeviceCordon{NodeId: node, Uuid: uuid, Cordon: cordon, Reason: reason},
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	var found nodeDevices
 	if err := eachNode(ctx, s.engine, node, func(st *state.State, w *state.Worker) { found = devicesOf(st, w) }); err != nil {
@@ -212,7 +214,7 @@ const minUUIDPrefix = 5
 // to another node.
 func (s *nodeService) resolveDevice(ctx context.Context, name string) (node, uuid string, err error) {
 	if len(name) < minUUIDPrefix {
-		return "", "", invalid("device %q: want a UUID, or at least %d characters of it; `volley gpu ls -o wide` lists them", clip(name), minUUIDPrefix)
+		return "", "", request.Invalid("device %q: want a UUID, or at least %d characters of it; `volley gpu ls -o wide` lists them", request.Clip(name), minUUIDPrefix)
 	}
 	type place struct {
 		node, name, uuid string
@@ -254,5 +256,5 @@ func (s *nodeService) resolveDevice(ctx context.Context, name string) (node, uui
 	if n := len(found) - maxAmbiguous; n > 0 {
 		more = fmt.Sprintf(" and %d more", n)
 	}
-	return "", "", status.Errorf(codes.FailedPrecondition, "several devices are called %q: %s%s; give more of the UUID", clip(name), strings.Join(texts, ", "), more)
+	return "", "", status.Errorf(codes.FailedPrecondition, "several devices are called %q: %s%s; give more of the UUID", request.Clip(name), strings.Join(texts, ", "), more)
 }

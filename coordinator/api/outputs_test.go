@@ -22,6 +22,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// The bytes from which outputs and rows move into blobs.
+const packedOutputs, packedRows = 2 << 20, 1 << 20
+
 // TestPackOutputs: results that were put out of the state are read, ranked, taken over
 // and kept as before.
 func TestPackOutputs(t *testing.T) {
@@ -32,7 +35,7 @@ func TestPackOutputs(t *testing.T) {
 		if task.Index%3 == 0 {
 			return workertest.Result{Output: fmt.Sprintf(`{"loss":%d}`, task.Index)}
 		}
-		return workertest.Result{Output: fmt.Sprintf(`{"loss":%d,"text":"%s"}`, task.Index, strings.Repeat("x", packThreshold/tasks*2))}
+		return workertest.Result{Output: fmt.Sprintf(`{"loss":%d,"text":"%s"}`, task.Index, strings.Repeat("x", packedOutputs/tasks*2))}
 	}})
 	first := c.submit(array("s", tasks))
 	c.ended(first)
@@ -42,7 +45,7 @@ func TestPackOutputs(t *testing.T) {
 	}
 	before := results(first)
 	n, err := c.api.Outputs.Pack(c.Ctx, nil)
-	if err != nil || n < packThreshold {
+	if err != nil || n < packedOutputs {
 		t.Fatalf("%d bytes were moved: %v", n, err)
 	}
 	if n, err := c.api.Outputs.Pack(c.Ctx, nil); err != nil || n != 0 {
@@ -128,8 +131,8 @@ func TestPackRows(t *testing.T) {
 			t.Fatalf("%d bytes were moved after a row of %d: %v", n, size, err)
 		}
 	}
-	report(rowsThreshold/2, false)
-	report(rowsThreshold/2, true)
+	report(packedRows/2, false)
+	report(packedRows/2, true)
 	report(10, false)
 	if _, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)

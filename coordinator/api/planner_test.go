@@ -21,6 +21,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// checkpointsPerTask is in how many earlier jobs a task looks for a checkpoint.
+const checkpointsPerTask = 4
+
 // model is what the user of a job file sees: a grid of x and y, a program and
 // one input.
 type model struct {
@@ -196,7 +199,7 @@ func TestReuseAgainstOracle(t *testing.T) {
 				}
 				if ran[uint64(i)] && reuse {
 					got := sources(kept, uint64(i))
-					if want := saved[w][:min(len(saved[w]), maxSources)]; !slices.Equal(got, want) {
+					if want := saved[w][:min(len(saved[w]), checkpointsPerTask)]; !slices.Equal(got, want) {
 						rt.Errorf("index %d (%s) may go on from %v, want %v", i, w, got, want)
 					}
 				}
@@ -404,28 +407,6 @@ func TestReasons(t *testing.T) {
 	// Older clients look for the text.
 	if err != nil || !slices.Equal(r.GetNewInputs(), []string{"/other"}) || !slices.Contains(r.GetReasons(), "/other is a new input since job 1") {
 		t.Errorf("with another input, plan is %v, %v", r, err)
-	}
-}
-
-func TestChangedResources(t *testing.T) {
-	t.Parallel()
-	two := &volleyv1.Resources{Gpu: 2}
-	group := &volleyv1.MultiNode{Groups: []*volleyv1.NodeGroup{{Resources: two}}}
-	said := []string{"resources changed since job 4, but results are reused anyway: --fresh runs all again"}
-	for name, tt := range map[string]struct {
-		now    *volleyv1.JobSpec
-		reused uint64
-		want   []string
-	}{
-		"changed":           {&volleyv1.JobSpec{Resources: two}, 2, said},
-		"of a group":        {&volleyv1.JobSpec{MultiNode: group}, 2, said},
-		"nothing is reused": {&volleyv1.JobSpec{Resources: two}, 0, nil},
-		"none, as before":   {&volleyv1.JobSpec{Resources: &volleyv1.Resources{}}, 2, nil},
-	} {
-		p := &volleyv1.PlanJobResponse{Reused: tt.reused}
-		if noteChangedResources(p, tt.now, &earlierJob{id: 4, spec: &volleyv1.JobSpec{}}); !slices.Equal(p.GetReasons(), tt.want) {
-			t.Errorf("%s: %q", name, p.GetReasons())
-		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/tags"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -15,8 +17,8 @@ const maxSettingAwsJSON = 64 << 10
 
 // checkSettingName validates the name of a pool or queue.
 func checkSettingName(field, name string) error {
-	if !nameRE.MatchString(name) {
-		return invalid("%s %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", field, clip(name))
+	if !jobspec.NameRE.MatchString(name) {
+		return request.Invalid("%s %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", field, request.Clip(name))
 	}
 	return nil
 }
@@ -25,7 +27,7 @@ func checkSettingName(field, name string) error {
 func checkPutMode(mode volleyv1.PutMode, kind, name string, exists bool) error {
 	switch {
 	case volleyv1.PutMode_name[int32(mode)] == "":
-		return invalid("mode %d is not known", mode)
+		return request.Invalid("mode %d is not known", mode)
 	case mode == volleyv1.PutMode_PUT_MODE_CREATE && exists:
 		return status.Errorf(codes.AlreadyExists, "%s %s exists already", kind, name)
 	case mode == volleyv1.PutMode_PUT_MODE_UPDATE && !exists:
@@ -37,10 +39,10 @@ func checkPutMode(mode volleyv1.PutMode, kind, name string, exists bool) error {
 // checkedTags validates the tags and aws_json of a pool or queue, and returns a sorted copy of the tags.
 func checkedTags(kind string, list []*volleyv1.Tag, awsJSON string) ([]*volleyv1.Tag, error) {
 	if n := len(awsJSON); n > maxSettingAwsJSON {
-		return nil, invalid("%s.aws_json has %d bytes, at most %d are allowed", kind, n, maxSettingAwsJSON)
+		return nil, request.Invalid("%s.aws_json has %d bytes, at most %d are allowed", kind, n, maxSettingAwsJSON)
 	}
 	if err := tags.Check(list); err != nil {
-		return nil, invalid("%s.%v", kind, err)
+		return nil, request.Invalid("%s.%v", kind, err)
 	}
 	return tags.Sorted(list), nil
 }

@@ -9,6 +9,8 @@ import (
 	"unicode"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -46,7 +48,7 @@ func (s *poolService) PutPool(ctx context.Context, req *volleyv1.PutPoolRequest)
 		},
 		After: func(st *state.State, _ state.Result) { out.Pool = st.Pools().Get(name).Settings() },
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -57,14 +59,14 @@ func checkedPool(p *volleyv1.Pool) (*volleyv1.Pool, error) {
 		return nil, err
 	}
 	if n := len(p.GetNodes()); n > maxPoolNodes {
-		return nil, invalid("pool.nodes has %d entries, at most %d are allowed: use a final '*', or labels", n, maxPoolNodes)
+		return nil, request.Invalid("pool.nodes has %d entries, at most %d are allowed: use a final '*', or labels", n, maxPoolNodes)
 	}
 	for i, node := range p.GetNodes() {
 		if node == "" || len(node) > maxPoolNodeBytes || strings.Contains(strings.TrimSuffix(node, "*"), "*") || strings.ContainsFunc(node, unicode.IsControl) {
-			return nil, invalid("pool.nodes[%d] %q: want the name of a node, of at most %d bytes; a '*' may only be last", i, clip(node), maxPoolNodeBytes)
+			return nil, request.Invalid("pool.nodes[%d] %q: want the name of a node, of at most %d bytes; a '*' may only be last", i, request.Clip(node), maxPoolNodeBytes)
 		}
 	}
-	if err := checkLabelList("pool.node_labels", p.GetNodeLabels()); err != nil {
+	if err := jobspec.CheckLabelList("pool.node_labels", p.GetNodeLabels()); err != nil {
 		return nil, err
 	}
 	tags, err := checkedTags("pool", p.GetTags(), p.GetAwsJson())
@@ -85,7 +87,7 @@ func checkedPool(p *volleyv1.Pool) (*volleyv1.Pool, error) {
 func (s *poolService) ListPools(ctx context.Context, _ *volleyv1.ListPoolsRequest) (*volleyv1.ListPoolsResponse, error) {
 	out := &volleyv1.ListPoolsResponse{}
 	if err := s.engine.View(ctx, func(st *state.State) { out.Pools = st.Pools().List() }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -96,7 +98,7 @@ func (s *poolService) DeletePool(ctx context.Context, req *volleyv1.DeletePoolRe
 		return nil, err
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_PoolDelete{PoolDelete: req.GetName()}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeletePoolResponse{}, nil
 }

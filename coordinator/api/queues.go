@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/builtin"
 	"github.com/volley-batch/volley/internal/pki"
@@ -56,7 +57,7 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 		q.Name = name
 		return checkPutMode(req.GetMode(), "queue", name, st.Queue(name) != nil || name == builtin.Queue)
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.PutQueueResponse{Queue: q}, nil
 }
@@ -77,10 +78,10 @@ func checkedQueue(q *volleyv1.Queue) (*volleyv1.Queue, error) {
 		return nil, err
 	}
 	if ms := q.GetGpuIdleReclaimMs(); ms != 0 && (ms < minQueueTimeoutMS || ms > maxQueueTimeoutMS) {
-		return nil, invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
+		return nil, request.Invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
 	}
 	if q.GetTier() < 0 {
-		return nil, invalid("queue.tier %d is negative: want 0 or more", q.GetTier())
+		return nil, request.Invalid("queue.tier %d is negative: want 0 or more", q.GetTier())
 	}
 	if err := cmp.Or(checkQueueUsers(q.GetUsers()), checkQueuePools(q.GetPools())); err != nil {
 		return nil, err
@@ -102,14 +103,14 @@ func checkedQueue(q *volleyv1.Queue) (*volleyv1.Queue, error) {
 
 func checkQueuePools(pools []string) error {
 	if len(pools) > maxQueuePools {
-		return invalid("queue.pools has %d entries, at most %d are allowed", len(pools), maxQueuePools)
+		return request.Invalid("queue.pools has %d entries, at most %d are allowed", len(pools), maxQueuePools)
 	}
 	for i, name := range pools {
 		if err := checkSettingName(fmt.Sprintf("queue.pools[%d]", i), name); err != nil {
 			return err
 		}
 		if slices.Contains(pools[:i], name) {
-			return invalid("queue.pools[%d] %q is there twice", i, name)
+			return request.Invalid("queue.pools[%d] %q is there twice", i, name)
 		}
 	}
 	return nil
@@ -120,11 +121,11 @@ func checkedBlockedTimeouts(list []*volleyv1.BlockedTimeout) (out []*volleyv1.Bl
 	for i, t := range list {
 		switch cause, ms := t.GetCause(), t.GetAfterMs(); {
 		case cause == volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED || volleyv1.BlockCause_name[int32(cause)] == "":
-			return nil, invalid("queue.blocked_timeouts[%d].cause %s: want a cause that blocks jobs", i, cause)
+			return nil, request.Invalid("queue.blocked_timeouts[%d].cause %s: want a cause that blocks jobs", i, cause)
 		case slices.ContainsFunc(out, func(o *volleyv1.BlockedTimeout) bool { return o.GetCause() == cause }):
-			return nil, invalid("queue.blocked_timeouts[%d].cause %s is there twice", i, cause)
+			return nil, request.Invalid("queue.blocked_timeouts[%d].cause %s is there twice", i, cause)
 		case ms < minQueueTimeoutMS || ms > maxQueueTimeoutMS:
-			return nil, invalid("queue.blocked_timeouts[%d].after_ms %d is not in [%d, %d]", i, ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
+			return nil, request.Invalid("queue.blocked_timeouts[%d].after_ms %d is not in [%d, %d]", i, ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
 		}
 		out = append(out, &volleyv1.BlockedTimeout{Cause: t.GetCause(), AfterMs: t.GetAfterMs()})
 	}
@@ -134,7 +135,7 @@ func checkedBlockedTimeouts(list []*volleyv1.BlockedTimeout) (out []*volleyv1.Bl
 
 func checkQueueUsers(users []string) error {
 	if len(users) > maxQueueUsers {
-		return invalid("queue.users has %d entries, at most %d are allowed: name groups instead", len(users), maxQueueUsers)
+		return request.Invalid("queue.users has %d entries, at most %d are allowed: name groups instead", len(users), maxQueueUsers)
 	}
 	for i, name := range users {
 		err := checkUserName(name)
@@ -142,7 +143,7 @@ func checkQueueUsers(users []string) error {
 			err = pki.CheckGroup(group)
 		}
 		if err != nil {
-			return invalid("queue.users[%d]: %v; an empty list is for everybody", i, err)
+			return request.Invalid("queue.users[%d]: %v; an empty list is for everybody", i, err)
 		}
 	}
 	return nil
@@ -151,10 +152,10 @@ func checkQueueUsers(users []string) error {
 // DeleteQueue implements QueueService.
 func (s *queueService) DeleteQueue(ctx context.Context, req *volleyv1.DeleteQueueRequest) (*volleyv1.DeleteQueueResponse, error) {
 	if req.GetName() == "" {
-		return nil, invalid("name is empty: want the name of a queue")
+		return nil, request.Invalid("name is empty: want the name of a queue")
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QueueDelete{QueueDelete: &journalv1.QueueDelete{Name: req.GetName()}}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteQueueResponse{}, nil
 }
@@ -177,7 +178,7 @@ func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesReq
 			q.Jobs, q.Runnable, q.Running = n.Jobs, n.Runnable, n.Starting+n.Running
 		}
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	out := &volleyv1.ListQueuesResponse{}
 	for _, name := range slices.Sorted(maps.Keys(queues)) {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -62,7 +63,7 @@ func newMapUser(t *testing.T, shard uint64) *mapUser {
 func (u *mapUser) runTask(t workertest.Task) workertest.Result {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if dataOf(t.Spec) == nil {
+	if points.DataOf(t.Spec) == nil {
 		return workertest.Result{}
 	}
 	set, err := dataset.Open(u.Ctx, t.Spec, u.api.Blobs)
@@ -72,7 +73,7 @@ func (u *mapUser) runTask(t workertest.Task) workertest.Result {
 	}
 	reader := set.NewReader(u.Ctx)
 	defer reader.Close()
-	done := sharding.NewRecordSet(dataOf(t.Spec))
+	done := sharding.NewRecordSet(points.DataOf(t.Spec))
 	for _, r := range t.DoneRecords {
 		for run := range slices.Chunk(r.GetDone(), 2) {
 			done.Add(r.GetIndex(), sharding.Run{First: run[0], Count: run[1]})
@@ -233,7 +234,7 @@ func TestRandomHistoriesOfAMap(t *testing.T) {
 			t.Parallel()
 			rng, u := rand.New(rand.NewPCG(seed, 0)), newMapUser(t, 3)
 			if seed%3 == 0 {
-				u.api.jobs.planner.maps.maxGroups = 2
+				u.api.jobs.planner.MaxTaskGroups = 2
 			}
 			versions := [][]string{strings.Fields("r0 r1 r2 r3 r4 r5 r6 r7 r8 r9 r10 r11")}
 			doneBy, ranIn := map[string]map[string]int{}, map[string][]string{}
@@ -513,28 +514,6 @@ func TestNToNOnRegroupedShardsIsRefused(t *testing.T) {
 	}
 }
 
-func TestCompareByIndex(t *testing.T) {
-	t.Parallel()
-	u := newMapUser(t, 0)
-	u.bad = []string{"c"}
-	u.expect("a b c d", "a b c d", "")
-	p, err := checkSpec(u.spec("a", "x", "c", "d", "e"))
-	u.must(err)
-	defer p.close()
-	u.must(p.openData(u.Ctx, u.api.Blobs))
-	p.identities = newIdentityReader(u.Ctx, u.api.Blobs, dataOf(p.spec).GetIdentities())
-	pl, now := u.api.jobs.planner, &comparison{points: p, program: sharding.JobIdentity(p.spec)}
-	out := &plan{response: &volleyv1.PlanJobResponse{Total: 5}}
-	jobs, err := pl.listEarlierJobs(u.Ctx, now, out)
-	u.must(err)
-	before, err := pl.loadEarlierWork(u.Ctx, now, jobs)
-	u.must(err)
-	u.must(pl.compareByIndex(u.Ctx, out, now, before))
-	if want := (&volleyv1.PlanJobResponse{Total: 5, Reused: 2, Changed: 1, Failed: 1, NewPoints: 1, PreviousJobId: "1"}); !proto.Equal(out.response, want) || out.reuse[1].GetFirst() != 3 {
-		t.Errorf("plan %v with %v, want %v", out.response, out.reuse, want)
-	}
-}
-
 func TestMapWithAManifestIsReused(t *testing.T) {
 	t.Parallel()
 	u := newMapUser(t, 2)
@@ -603,7 +582,7 @@ func TestSubmitTakesThePlanUnlessAJobCameBetween(t *testing.T) {
 	u := newMapUser(t, 2)
 	u.expect("a b", "a b", "")
 	u.expect("a b c", "c", "")
-	if u.api.jobs.planner.last.plan != nil {
+	if u.api.jobs.planner.HasCachedPlan() {
 		t.Error("the submit has planned again")
 	}
 	spec := u.spec("a", "b", "c", "d")
@@ -621,12 +600,13 @@ func TestRerunsDoNotPileUpRows(t *testing.T) {
 	u := newMapUser(t, 2)
 	var lines []string
 	ranIn := map[string][]string{}
+	const maxEarlierRows = 8
 	for n := range 2*maxEarlierRows + 2 {
 		lines = slices.Insert(lines, n/2, "r"+strconv.Itoa(n))
 		_, job, ran := u.run(lines...)
 		ranIn[job.GetId()] = ran
 	}
-	if n := len(dataOf(u.describe("m").GetSpec()).GetEarlierRows()); n > maxEarlierRows {
+	if n := len(points.DataOf(u.describe("m").GetSpec()).GetEarlierRows()); n > maxEarlierRows {
 		t.Errorf("the job refers to the rows of %d jobs", n)
 	}
 	checkTable(t, u, lines, countLines(lines), ranIn)
@@ -644,7 +624,7 @@ func TestRecordsWithLostRowsAreNotReused(t *testing.T) {
 		u.expect("a b c", "c", "")
 		_, err := u.DeleteJobs(u.Ctx, &volleyv1.DeleteJobsRequest{JobIds: []string{"1"}})
 		u.must(err)
-		_, err = u.blobs.RemoveBefore(dataOf(u.describe("2").GetSpec()).GetEarlierRows()[0].GetBlobs()[0], time.Now().Add(time.Hour))
+		_, err = u.blobs.RemoveBefore(points.DataOf(u.describe("2").GetSpec()).GetEarlierRows()[0].GetBlobs()[0], time.Now().Add(time.Hour))
 		u.must(err)
 		if whole {
 			_, err := u.SubmitJob(u.Ctx, &volleyv1.SubmitJobRequest{Spec: u.spec(), Reuse: true})
@@ -662,7 +642,7 @@ func TestRerunFreesEarlierRows(t *testing.T) {
 	u := newMapUser(t, 2)
 	u.expect("a b", "a b", "")
 	u.expect("a b c", "c", "")
-	earlier := dataOf(u.describe("2").GetSpec()).GetEarlierRows()[0].GetBlobs()[0]
+	earlier := points.DataOf(u.describe("2").GetSpec()).GetEarlierRows()[0].GetBlobs()[0]
 	for _, want := range []bool{true, false} {
 		named, err := u.api.Blobs.Referenced(u.Ctx)
 		if u.must(err); named[string(earlier)] != want {
@@ -740,15 +720,6 @@ func TestServerInfoSaysWhetherWorkersKnowRecords(t *testing.T) {
 	}
 }
 
-func TestRowMerger(t *testing.T) {
-	t.Parallel()
-	var m rowMerger
-	got := m.merge(`{"id": 7, "y": 1}`, `{"y":2,"z":3}`)
-	if want := `{"id":7,"y":1,"z":3}`; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-}
-
 func TestBadDataSetsAreRefused(t *testing.T) {
 	t.Parallel()
 	u := newMapUser(t, 2)
@@ -763,7 +734,7 @@ func TestBadDataSetsAreRefused(t *testing.T) {
 		"earlier_rows is set by the coordinator": func(m *volleyv1.Map) { m.Data.EarlierRows = []*volleyv1.EarlierRows{{}} },
 		"excludes map.manifest":                  func(m *volleyv1.Map) { m.Manifest = []byte{1} },
 		"identities cover 3 records":             func(m *volleyv1.Map) { m.Data.Records = 4 },
-		"1 to 268435456 are possible":            func(m *volleyv1.Map) { m.Data.Records = maxMapRecords + 1 },
+		"1 to 268435456 are possible":            func(m *volleyv1.Map) { m.Data.Records = 1<<28 + 1 },
 		"index has 1 bytes":                      func(m *volleyv1.Map) { m.Data.Index = []byte{1} },
 		"without a layout":                       func(m *volleyv1.Map) { m.Data.Layout = nil },
 		"its layout 3 in 2":                      func(m *volleyv1.Map) { m.Data.Tasks = 3 },
@@ -775,5 +746,21 @@ func TestBadDataSetsAreRefused(t *testing.T) {
 		damage(spec.GetSpace().GetMap())
 		_, err := u.SubmitJob(u.Ctx, &volleyv1.SubmitJobRequest{Spec: spec})
 		wantStatus(t, err, codes.InvalidArgument, want)
+	}
+}
+
+// TestCompareByIndex: in a map with too many tasks, one with other records counts as changed, not as new.
+func TestCompareByIndex(t *testing.T) {
+	t.Parallel()
+	u := newMapUser(t, 0)
+	u.api.jobs.planner.MaxPoints = 4
+	u.change = func(s *volleyv1.JobSpec) { s.Command = append(s.Command, "{index}") } // tasks are compared whole
+	u.bad = []string{"c"}
+	u.expect("a b c d", "a b c d", "")
+	p, _, ran := u.run("a", "x", "c", "d", "e")
+	got := &volleyv1.PlanJobResponse{Total: p.GetTotal(), Reused: p.GetReused(), Changed: p.GetChanged(), Failed: p.GetFailed(), NewPoints: p.GetNewPoints()}
+	want := &volleyv1.PlanJobResponse{Total: 5, Reused: 2, Changed: 1, Failed: 1, NewPoints: 1}
+	if slices.Sort(ran); !proto.Equal(got, want) || !slices.Equal(ran, []string{"c", "e", "x"}) {
+		t.Errorf("plan %v ran %q, want %v", got, ran, want)
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,7 +22,7 @@ import (
 // resultLister lists the tasks of a job with their results.
 type resultLister struct {
 	engine  Engine
-	points  *pointCache
+	points  *points.Cache
 	outputs *OutputStore
 }
 
@@ -35,14 +38,14 @@ func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChild
 			return nil, err
 		}
 	}
-	r, err := l.newReader(ctx, seeJob, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
+	r, err := l.newReader(ctx, request.SeeJob, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
 	if err != nil {
 		return nil, err
 	}
-	defer r.points.close()
+	defer r.points.Close()
 	r.next = from.id
 	out := &volleyv1.ListChildrenResponse{}
-	for bytes := 0; len(out.Children) < size && r.more && bytes < maxPageBytes; {
+	for bytes := 0; len(out.Children) < size && r.more && bytes < jobresults.MaxPageBytes; {
 		tasks, err := r.read(ctx, size-len(out.Children))
 		if err != nil {
 			return nil, err
@@ -62,24 +65,24 @@ func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChild
 // ListResults implements JobService.
 func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
 	if _, ok := volleyv1.ResultOrder_name[int32(req.GetOrder())]; !ok {
-		return invalid("order %s is not known", req.GetOrder())
+		return request.Invalid("order %s is not known", req.GetOrder())
 	}
 	ctx := stream.Context()
-	r, err := l.newReader(ctx, readJob, req.GetJobId(), 0, req.GetStates())
+	r, err := l.newReader(ctx, request.ReadJob, req.GetJobId(), 0, req.GetStates())
 	if err != nil {
 		return err
 	}
-	defer r.points.close()
+	defer r.points.Close()
 	switch {
 	case !req.GetRecords() && req.GetOnlyRecordErrors():
-		return invalid("only_record_errors needs records")
+		return request.Invalid("only_record_errors needs records")
 	case !req.GetRecords():
-	case dataOf(r.points.spec) == nil:
-		return invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
+	case points.DataOf(r.points.Spec) == nil:
+		return request.Invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
 	case r.dataErr != nil:
-		return toStatus(fmt.Errorf("list the records of job %d: %w", r.job, r.dataErr))
+		return request.ToStatus(fmt.Errorf("list the records of job %d: %w", r.job, r.dataErr))
 	default:
-		return toStatus((&recordLister{engine: l.engine, outputs: l.outputs, req: req, job: r.job, points: r.points}).list(stream))
+		return request.ToStatus(jobresults.ListRecords(l.outputs, r.job, r.points, req, stream))
 	}
 	left := req.GetLimit()
 	if left == 0 {
@@ -92,12 +95,12 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		}
 	}
 	for r.more && left > 0 {
-		tasks, err := next(ctx, int(min(left, rowBatch)))
+		tasks, err := next(ctx, int(min(left, jobresults.RowBatch)))
 		if err != nil {
 			return err
 		}
 		left -= uint64(len(tasks))
-		if err := sendRows(stream, tasks, r.valued); err != nil {
+		if err := jobresults.SendRows(stream, tasks, r.valued); err != nil {
 			return err
 		}
 		r.valued = 0 // sent only once
@@ -105,36 +108,18 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	return nil
 }
 
-// sendRows sends rows in messages of bounded size, since the rendered records
-// of a map may be long.
-func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], tasks []*volleyv1.Child, ranked uint64) error {
-	for len(tasks) > 0 {
-		n, size := 0, 0
-		for n < len(tasks) && size < maxPageBytes {
-			size += proto.Size(tasks[n])
-			n++
-		}
-		if err := stream.Send(&volleyv1.ListResultsResponse{Rows: tasks[:n], Ranked: ranked}); err != nil {
-			return err
-		}
-		ranked = 0
-		tasks = tasks[n:]
-	}
-	return nil
-}
-
-// newReader starts reading a job's tasks. It resolves the job once, because the
+// NewReader starts reading a job's tasks. It resolves the job once, because the
 // name may mean another job before the last row is read. job is the number from
 // a page token, or 0 to resolve id.
-func (l *resultLister) newReader(ctx context.Context, need jobAccess, id string, job uint64, states []volleyv1.JobState) (*rowReader, error) {
+func (l *resultLister) newReader(ctx context.Context, need request.Access, id string, job uint64, states []volleyv1.JobState) (*rowReader, error) {
 	if err := checkStates(states); err != nil {
 		return nil, err
 	}
 	if job != 0 {
 		if n, _, _, ok := state.ParseID(id); ok && n != job {
-			return nil, invalid("page_token belongs to job %d, but job_id is %s", job, clip(id))
+			return nil, request.Invalid("page_token belongs to job %d, but job_id is %s", job, request.Clip(id))
 		}
-		id = formatID(job)
+		id = request.FormatID(job)
 	}
 	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
 	for _, st := range states {
@@ -145,37 +130,27 @@ func (l *resultLister) newReader(ctx context.Context, need jobAccess, id string,
 		}
 	}
 	var spec *volleyv1.JobSpec
-	if err := viewWholeJobFor(ctx, l.engine, need, id, func(st *state.State, j *state.Job) {
-		r.job, spec, r.hidden = j.ID, j.Spec, rightsOf(ctx).accessTo(st, j) == seeJob
+	if err := request.ViewWholeJobFor(ctx, l.engine, need, id, func(st *state.State, j *state.Job) {
+		r.job, spec, r.hidden = j.ID, j.Spec, request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob
 	}); err != nil {
 		return nil, err
 	}
 	var err error
-	if r.points, err = l.points.get(r.job, spec); err == nil {
-		r.dataErr = r.points.openData(ctx, l.outputs.blobs)
+	if r.points, err = l.points.Get(r.job, spec); err == nil {
+		r.dataErr = r.points.OpenData(ctx, l.outputs.Blobs)
 	}
-	return r, toStatus(err)
+	return r, request.ToStatus(err)
 }
 
-const (
-	// rowBatch is how many rows one view reads and one message carries, so that a
-	// million rows do not block the engine.
-	rowBatch = 1000
-	// rowBytes bounds the outputs that one view copies: 1000 of the largest would
-	// exceed the message size.
-	rowBytes = 1 << 20
-	// maxScan bounds the indexes that one view scans for matching states.
-	maxScan = 20_000
-	// maxPageBytes ends a page of tasks early.
-	maxPageBytes = 8 << 20
-)
+// maxScan bounds the indexes that one view scans for matching states.
+const maxScan = 20_000
 
 // rowReader reads the tasks of one job, page by page.
 type rowReader struct {
 	engine  Engine
 	outputs *OutputStore
 	job     uint64
-	points  *points
+	points  *points.Points
 	// dataErr is why the data set of a map is not open. Its tasks are still listed.
 	dataErr error
 	states  []volleyv1.JobState
@@ -194,10 +169,10 @@ type rowReader struct {
 // follow.
 func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 	var out []*volleyv1.Child
-	var stored storedOutputs
-	err := viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+	var stored jobresults.StoredOutputs
+	err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		size := 0
-		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < rowBytes; scanned++ {
+		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < jobresults.RowBytes; scanned++ {
 			if r.touched && scanned&0x3ff == 0 {
 				if r.next = j.NextTouched(r.next); r.next == j.Size {
 					break
@@ -205,7 +180,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
 				c := st.Task(j, r.next)
-				size += len(c.GetOutput()) + stored.add(j, c)
+				size += len(c.GetOutput()) + stored.Add(j, c)
 				out = append(out, c)
 			}
 			r.next++
@@ -219,48 +194,44 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 		return out, err
 	}
 	r.renderParams(out)
-	r.outputs.fill(ctx, stored)
+	r.outputs.Fill(ctx, stored)
 	return out, err
 }
 
 // renderParams renders the parameters, outside of the engine.
 func (r *rowReader) renderParams(tasks []*volleyv1.Child) {
 	for _, c := range tasks {
-		c.Params = r.points.params(c.GetIndex())
+		c.Params = r.points.Params(c.GetIndex())
 	}
 }
 
 // ranked returns a reader of the rows by the job's metric, the best first.
 func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Context, int) ([]*volleyv1.Child, error), error) {
-	if r.points.spec.GetMetric().GetName() == "" {
-		return nil, noMetric(r.job)
+	if r.points.Spec.GetMetric().GetName() == "" {
+		return nil, jobresults.NoMetric(r.job)
 	}
 	best, err := r.rankByMetric(ctx, limit)
 	r.more = err == nil && len(best) > 0
 	return func(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 		var out []*volleyv1.Child
-		var stored storedOutputs
-		err := viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+		var stored jobresults.StoredOutputs
+		err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 			size := 0
-			for len(best) > 0 && len(out) < limit && size < rowBytes {
+			for len(best) > 0 && len(out) < limit && size < jobresults.RowBytes {
 				c := st.Task(j, best[0].Index)
 				best = best[1:]
 				// After a concurrent rerun the task is no longer ranked.
 				if c.Metric != nil && c.GetState() == succeeded {
-					size += len(c.GetOutput()) + stored.add(j, c)
+					size += len(c.GetOutput()) + stored.Add(j, c)
 					out = append(out, c)
 				}
 			}
 			r.more = len(best) > 0
 		})
 		r.renderParams(out)
-		r.outputs.fill(ctx, stored)
+		r.outputs.Fill(ctx, stored)
 		return out, err
 	}, err
-}
-
-func noMetric(job uint64) error {
-	return invalid("job %d has no metric to sort by: give it one under `metric` in the job file", job)
 }
 
 // rankByMetric sorts the tasks that have a value, and keeps the best of them. The
@@ -270,11 +241,11 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 		return nil, nil // only succeeded tasks are ranked
 	}
 	var blocks []uint64
-	if err := viewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
+	if err := request.ViewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
 		return nil, err
 	}
 	sign := 1
-	if r.points.spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX {
+	if r.points.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX {
 		sign = -1
 	}
 	var best []state.Best
@@ -284,8 +255,8 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 		})
 		best = best[:min(uint64(len(best)), limit)]
 	}
-	for part := range slices.Chunk(blocks, blocksPerView) {
-		if err := viewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
+	for part := range slices.Chunk(blocks, jobresults.BlocksPerView) {
+		if err := request.ViewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)

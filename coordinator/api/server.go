@@ -12,22 +12,21 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/planner"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/secret"
-	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Engine is what the API needs of the engine.
-type Engine interface {
-	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
-	DoAll(ctx context.Context, commands []engine.Command) []engine.Outcome
-	View(ctx context.Context, f func(*state.State)) error
-	ViewLocal(ctx context.Context, f func(*state.State)) error
-	ViewJobs(ctx context.Context, ids []uint64, f func([]*state.BriefJob)) error
-	// CheckSpace returns an error if the disk has no room for new work.
-	CheckSpace() error
-}
+type Engine = request.Engine
+
+// OutputStore moves the results that tasks report from the state into blobs,
+// and reads them back.
+type OutputStore = jobresults.OutputStore
 
 // Peers gives access to the blobs of the other coordinators.
 type Peers interface {
@@ -116,7 +115,7 @@ type Server struct {
 	aws         *awsService
 
 	hub    *hub
-	points *pointCache
+	points *points.Cache
 }
 
 // jobService implements JobService and SubmitService, with one type for each group of calls.
@@ -141,30 +140,29 @@ func New(c Config) *Server {
 	var (
 		started   = time.Now()
 		hub       = newHub(c.Engine, c.Images)
-		points    = newPointCache(c.Secrets)
+		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
-		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
+		outputs   = jobresults.NewOutputStore(c.Engine, blobs, c.Blobs, c.Peers)
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
 		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
-		planner   = &reusePlanner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
 	)
 	if c.LeadingSince == nil {
 		fetcher.leadingSince = func() time.Time { return started }
 	}
 	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
-		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: points,
+		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
-			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher, brief: brief},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
-			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
+			resultLister:  &resultLister{engine: c.Engine, points: cache, outputs: outputs},
 			explainer:     explains,
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,
@@ -215,15 +213,15 @@ func (s *Server) Release(_ *state.State, effects []state.Effect) {
 // leadership: the next state may have other jobs under the same numbers. It
 // does not block.
 func (s *Server) Reset() {
-	s.hub.reset(toStatus(engine.ErrNotLeader))
-	s.events.reset(toStatus(engine.ErrNotLeader))
-	s.points.clear()
+	s.hub.reset(request.ToStatus(engine.ErrNotLeader))
+	s.events.reset(request.ToStatus(engine.ErrNotLeader))
+	s.points.Clear()
 	s.Aws.drop()
-	s.jobs.planner.last.clear()
+	s.jobs.planner.DropCachedPlan()
 }
 
 // Close ends all watches. It does not wait for their calls to return.
 func (s *Server) Close() {
 	s.hub.close()
-	s.jobs.planner.last.clear()
+	s.jobs.planner.DropCachedPlan()
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -46,7 +47,7 @@ func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *
 			}
 		}
 	}); err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, sharedPathTimeout)
 	defer cancel()
@@ -68,7 +69,7 @@ func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *
 	slices.SortFunc(answers, func(a, b answer) int { return strings.Compare(a.node, b.node) })
 	var nodes []string
 	for _, a := range answers[:min(len(answers), maxNamedNodes)] {
-		nodes = append(nodes, fmt.Sprintf("%s (%s)", a.node, clip(a.whyNot)))
+		nodes = append(nodes, fmt.Sprintf("%s (%s)", a.node, request.Clip(a.whyNot)))
 	}
 	if more := len(answers) - len(nodes); more > 0 {
 		nodes = append(nodes, fmt.Sprintf("and %d more", more))

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/pki"
@@ -34,7 +35,7 @@ func (s *shareService) ListShares(ctx context.Context, _ *volleyv1.ListSharesReq
 	if err := s.engine.View(ctx, func(st *state.State) {
 		out.Shares, out.Weights = scheduler.ShareInfos(st), st.ShareSettings().Weights()
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	listed := map[state.Subject]bool{}
 	for _, info := range out.GetShares() {
@@ -61,10 +62,10 @@ func (s *shareService) PutShare(ctx context.Context, req *volleyv1.PutShareReque
 	}
 	share := &volleyv1.Share{Subject: subject, WeightMicro: req.GetShare().GetWeightMicro()}
 	if w := share.GetWeightMicro(); w < state.MinWeight || w > state.MaxWeight {
-		return nil, invalid("share.weight_micro %d is not in [%d, %d]: a weight is 0.001 to 10000", w, state.MinWeight, uint64(state.MaxWeight))
+		return nil, request.Invalid("share.weight_micro %d is not in [%d, %d]: a weight is 0.001 to 10000", w, state.MinWeight, uint64(state.MaxWeight))
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: share}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.PutShareResponse{Share: share}, nil
 }
@@ -76,7 +77,7 @@ func (s *shareService) DeleteShare(ctx context.Context, req *volleyv1.DeleteShar
 		return nil, err
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: subject}}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteShareResponse{}, nil
 }
@@ -85,7 +86,7 @@ func (s *shareService) DeleteShare(ctx context.Context, req *volleyv1.DeleteShar
 func (s *shareService) ListQuotas(ctx context.Context, _ *volleyv1.ListQuotasRequest) (*volleyv1.ListQuotasResponse, error) {
 	out := &volleyv1.ListQuotasResponse{}
 	if err := s.engine.View(ctx, func(st *state.State) { out.Quotas = st.Quotas().List() }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -102,9 +103,9 @@ func (s *shareService) PutQuota(ctx context.Context, req *volleyv1.PutQuotaReque
 		return nil, err
 	}
 	if len(update) == 0 && boundsNothing(q) {
-		return nil, invalid("quota bounds nothing: set cpu_milli, gpu_milli, tasks or jobs, or remove it with DeleteQuota")
+		return nil, request.Invalid("quota bounds nothing: set cpu_milli, gpu_milli, tasks or jobs, or remove it with DeleteQuota")
 	}
-	who, err := callerOf(ctx)
+	who, err := request.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (s *shareService) PutQuota(ctx context.Context, req *volleyv1.PutQuotaReque
 	err = doWithViews(ctx, s.engine, e, engine.Views{
 		Before: func(st *state.State) error {
 			update.keepOthers(q, st.Quotas().Own(of))
-			if q.Subject, q.SetBy, q.SetAt = subject, who.user, e.GetTimeMs(); boundsNothing(q) {
+			if q.Subject, q.SetBy, q.SetAt = subject, who.User, e.GetTimeMs(); boundsNothing(q) {
 				e.Op = &journalv1.Entry_QuotaDelete{QuotaDelete: subject}
 			}
 			return nil
@@ -122,7 +123,7 @@ func (s *shareService) PutQuota(ctx context.Context, req *volleyv1.PutQuotaReque
 		After: func(st *state.State, _ state.Result) { out.Quota = st.Quotas().Own(of) }, // equal bounds keep who set them first
 	})
 	if err != nil && !errors.Is(err, state.ErrNotFound) { // there was none to remove
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -138,7 +139,7 @@ func (s *shareService) DeleteQuota(ctx context.Context, req *volleyv1.DeleteQuot
 		return nil, err
 	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: subject}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeleteQuotaResponse{}, nil
 }
@@ -147,7 +148,7 @@ func (s *shareService) DeleteQuota(ctx context.Context, req *volleyv1.DeleteQuot
 func (s *shareService) GetSharePolicy(ctx context.Context, _ *volleyv1.GetSharePolicyRequest) (*volleyv1.GetSharePolicyResponse, error) {
 	out := &volleyv1.GetSharePolicyResponse{Policy: &volleyv1.SharePolicy{}}
 	if err := s.engine.View(ctx, func(st *state.State) { proto.Merge(out.GetPolicy(), st.ShareSettings().Policy()) }); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -168,7 +169,7 @@ func (s *shareService) PutSharePolicy(ctx context.Context, req *volleyv1.PutShar
 		update.keepOthers(p, st.ShareSettings().Policy())
 		return nil
 	}}); err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.PutSharePolicyResponse{Policy: p}, nil
 }
@@ -184,23 +185,23 @@ const (
 func checkSharePolicy(p *volleyv1.SharePolicy) error {
 	switch half := p.GetHalfLifeMs(); {
 	case p == nil:
-		return invalid("policy is missing: an empty one has the defaults")
+		return request.Invalid("policy is missing: an empty one has the defaults")
 	case half != 0 && (half < state.MinHalfLife || half > state.MaxHalfLife):
-		return invalid("policy.half_life_ms %d is not in [%d, %d], one minute to seven days, nor 0 for the default", half, state.MinHalfLife, state.MaxHalfLife)
+		return request.Invalid("policy.half_life_ms %d is not in [%d, %d], one minute to seven days, nor 0 for the default", half, state.MinHalfLife, state.MaxHalfLife)
 	case p.GetComputeReservation() > maxComputeReservation:
-		return invalid("policy.compute_reservation %d is not in [0, %d]", p.GetComputeReservation(), maxComputeReservation)
+		return request.Invalid("policy.compute_reservation %d is not in [0, %d]", p.GetComputeReservation(), maxComputeReservation)
 	case p.GetMaxLostMs() < 0 || p.GetMaxLostMs() > maxPreemptionMS:
-		return invalid("policy.max_lost_ms %d is not in [0, %d], up to a year", p.GetMaxLostMs(), int64(maxPreemptionMS))
+		return request.Invalid("policy.max_lost_ms %d is not in [0, %d], up to a year", p.GetMaxLostMs(), int64(maxPreemptionMS))
 	case p.GetMinRunMs() < 0 || p.GetMinRunMs() > maxPreemptionMS:
-		return invalid("policy.min_run_ms %d is not in [0, %d], up to a year", p.GetMinRunMs(), int64(maxPreemptionMS))
+		return request.Invalid("policy.min_run_ms %d is not in [0, %d], up to a year", p.GetMinRunMs(), int64(maxPreemptionMS))
 	case p.GetLostBudgetMilli() > 1000:
-		return invalid("policy.lost_budget_milli %d is not in [0, 1000]", p.GetLostBudgetMilli())
+		return request.Invalid("policy.lost_budget_milli %d is not in [0, 1000]", p.GetLostBudgetMilli())
 	case len(p.GetReclaimPools()) > maxReclaimPools:
-		return invalid("policy.reclaim_pools has %d entries, at most %d are allowed", len(p.GetReclaimPools()), maxReclaimPools)
+		return request.Invalid("policy.reclaim_pools has %d entries, at most %d are allowed", len(p.GetReclaimPools()), maxReclaimPools)
 	}
 	for i, pool := range p.GetReclaimPools() {
 		if err := pki.CheckName("pool", pool); err != nil && pool != "*" {
-			return invalid(`policy.reclaim_pools[%d]: %v; or "*" for all nodes`, i, err)
+			return request.Invalid(`policy.reclaim_pools[%d]: %v; or "*" for all nodes`, i, err)
 		}
 	}
 	return nil
@@ -212,7 +213,7 @@ func checkSubject(field string, m *volleyv1.Subject) (*volleyv1.Subject, error) 
 	var err error
 	switch kind := of.Kind; {
 	case kind < volleyv1.SubjectKind_SUBJECT_KIND_USER || kind > volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
-		return nil, invalid("%s.kind %d: want a user, a group or a queue", field, kind)
+		return nil, request.Invalid("%s.kind %d: want a user, a group or a queue", field, kind)
 	case of.Name == state.DefaultSubject:
 	case kind == volleyv1.SubjectKind_SUBJECT_KIND_USER:
 		err = checkUserName(of.Name)
@@ -222,7 +223,7 @@ func checkSubject(field string, m *volleyv1.Subject) (*volleyv1.Subject, error) 
 		err = pki.CheckName("queue", of.Name)
 	}
 	if err != nil {
-		return nil, invalid(`%s.name: %v; or "*" for the default`, field, err)
+		return nil, request.Invalid(`%s.name: %v; or "*" for the default`, field, err)
 	}
 	return of.Proto(), nil
 }
@@ -230,7 +231,7 @@ func checkSubject(field string, m *volleyv1.Subject) (*volleyv1.Subject, error) 
 // checkWeightSubject is checkSubject for a weight, which no queue has, and which may be for a prefix.
 func checkWeightSubject(field string, m *volleyv1.Subject) (*volleyv1.Subject, error) {
 	if m.GetKind() == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE {
-		return nil, invalid("%s: queue %q: queues have tiers, not weights: see `volley queue set --tier`", field, clip(m.GetName()))
+		return nil, request.Invalid("%s: queue %q: queues have tiers, not weights: see `volley queue set --tier`", field, request.Clip(m.GetName()))
 	}
 	name := m.GetName()
 	if len(name) > 1 {
@@ -256,7 +257,7 @@ func checkUserName(name string) error {
 	if name == "" || len(name) > maxUserName || name[0] == '@' || strings.ContainsFunc(name, func(r rune) bool {
 		return !unicode.IsGraphic(r) || unicode.IsSpace(r) || r == unicode.ReplacementChar || r == '*' || r == ','
 	}) {
-		return fmt.Errorf("user %q: 1 to %d bytes that can be printed, without spaces, ',' and '*', not beginning with '@'", clip(name), maxUserName)
+		return fmt.Errorf("user %q: 1 to %d bytes that can be printed, without spaces, ',' and '*', not beginning with '@'", request.Clip(name), maxUserName)
 	}
 	return nil
 }

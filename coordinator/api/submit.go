@@ -3,38 +3,31 @@
 package api
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"math"
-	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/planner"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/builtin"
-	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/secret"
 	"github.com/volley-batch/volley/internal/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // submitter validates new jobs and writes them to the journal.
 type submitter struct {
 	engine  Engine
 	workers Workers
-	planner *reusePlanner
+	planner *planner.Planner
 	blobs   *BlobService
 	outputs *OutputStore
 	secrets *secret.Keeper // may be nil
@@ -68,7 +61,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 // SubmitJobs implements SubmitService.
 func (s *submitter) SubmitJobs(ctx context.Context, req *volleyv1.SubmitJobsRequest) (*volleyv1.SubmitJobsResponse, error) {
 	if n := len(req.GetJobs()); n > maxJobsInCall {
-		return nil, invalid("jobs has %d entries, at most %d are allowed: make several calls", n, maxJobsInCall)
+		return nil, request.Invalid("jobs has %d entries, at most %d are allowed: make several calls", n, maxJobsInCall)
 	}
 	jobs, err := s.submitAll(ctx, req.GetJobs()...)
 	if err != nil {
@@ -84,7 +77,7 @@ func (s *submitter) SubmitJobs(ctx context.Context, req *volleyv1.SubmitJobsRequ
 
 // submitAll checks and journals jobs, and returns them settled. With an error it has done nothing.
 func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJobRequest) ([]submission, error) {
-	who, err := callerOf(ctx)
+	who, err := request.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -113,13 +106,13 @@ func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 }
 
 // admit gives a job its journal entry, or settles it.
-func (s *submitter) admit(ctx context.Context, who caller, job *submission) {
+func (s *submitter) admit(ctx context.Context, who request.Caller, job *submission) {
 	key := job.req.GetIdempotencyKey()
-	if job.err = checkIdempotencyKey(key); job.err != nil {
+	if job.err = jobspec.CheckIdempotencyKey(key); job.err != nil {
 		return
 	}
-	if who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
-		job.err = invalid("idempotency_key %q begins with a NUL character", clip(key))
+	if who.Certified && strings.HasPrefix(key, request.ScopedKeyPrefix) {
+		job.err = request.Invalid("idempotency_key %q begins with a NUL character", request.Clip(key))
 		return
 	}
 	// The state recognizes a repeated call by itself. Looking first costs a wait for the disk, which
@@ -136,7 +129,7 @@ func (s *submitter) admit(ctx context.Context, who caller, job *submission) {
 }
 
 // journalAll journals the jobs that have passed the checks, in their order, and settles them.
-func (s *submitter) journalAll(ctx context.Context, who caller, jobs []submission) {
+func (s *submitter) journalAll(ctx context.Context, who request.Caller, jobs []submission) {
 	admitted := make([]*submission, 0, len(jobs))
 	commands := make([]engine.Command, 0, len(jobs))
 	created := make([]*volleyv1.Job, len(jobs)) // by command
@@ -148,8 +141,8 @@ func (s *submitter) journalAll(ctx context.Context, who caller, jobs []submissio
 		admitted = append(admitted, &jobs[i])
 		commands = append(commands, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, Views: engine.Views{
 			Before: func(st *state.State) error {
-				op.IdempotencyKey = who.storedKey(st, key)
-				return who.checkMayUseQueue(st, op.GetSpec())
+				op.IdempotencyKey = who.StoredKey(st, key)
+				return who.CheckMayUseQueue(st, op.GetSpec())
 			},
 			After: func(st *state.State, r state.Result) { created[n] = st.Job(r.Job).Proto() },
 		}})
@@ -159,11 +152,11 @@ func (s *submitter) journalAll(ctx context.Context, who caller, jobs []submissio
 	for n, o := range s.engine.DoAll(ctx, commands) {
 		job := admitted[n]
 		if o.Err == nil {
-			job.response = &volleyv1.SubmitJobResponse{JobId: formatID(o.Result.Job), Existed: o.Result.Existed, Job: created[n]}
+			job.response = &volleyv1.SubmitJobResponse{JobId: request.FormatID(o.Result.Job), Existed: o.Result.Existed, Job: created[n]}
 			continue
 		}
 		lookups.Go(func() error {
-			job.response, job.err = s.refuseUnlessSubmitted(ctx, who, job.req.GetIdempotencyKey(), toStatus(o.Err))
+			job.response, job.err = s.refuseUnlessSubmitted(ctx, who, job.req.GetIdempotencyKey(), request.ToStatus(o.Err))
 			return nil
 		})
 	}
@@ -172,7 +165,7 @@ func (s *submitter) journalAll(ctx context.Context, who caller, jobs []submissio
 
 // refuseUnlessSubmitted returns the refusal, or the job that has the idempotency key. A repeated call
 // must succeed even if it would be refused now, as after the job's dependencies were deleted.
-func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who caller, key string, refusal error) (*volleyv1.SubmitJobResponse, error) {
+func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who request.Caller, key string, refusal error) (*volleyv1.SubmitJobResponse, error) {
 	if status.Code(refusal) == codes.Unavailable || ctx.Err() != nil {
 		return nil, refusal
 	}
@@ -183,30 +176,30 @@ func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who caller, key s
 }
 
 // prepareEntry checks a job and returns its journal entry, without the idempotency key.
-func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, error) {
+func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, error) {
 	spec := req.GetSpec()
 	if err := s.aws.completeSpec(ctx, spec); err != nil {
 		return nil, err
 	}
-	from, err := s.resolveCheckpoint(ctx, spec)
+	from, err := planner.ResolveCheckpoint(ctx, s.engine, spec)
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
-	p, err := checkSpec(spec)
+	p, err := jobspec.Check(spec)
 	if err != nil {
 		return nil, err
 	}
-	defer p.close()
+	defer p.Close()
 	if spec.Queue == "" {
 		spec.Queue = builtin.Queue
 	}
-	if err := who.chooseGroup(spec); err != nil {
+	if err := who.ChooseGroup(spec); err != nil {
 		return nil, err
 	}
 	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
-	if err := openAndCheckDataSet(ctx, p, s.blobs); err != nil {
+	if err := jobspec.OpenAndCheckDataSet(ctx, p, s.blobs); err != nil {
 		return nil, err
 	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
@@ -216,7 +209,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, User: who.user,
+		Spec: spec, Size: p.Size(), Array: spec.GetSpace() != nil, User: who.User,
 		KeptDone: req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:         true,
@@ -227,33 +220,20 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
 	}
-	if err := checkPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
-		return nil, toStatus(err)
+	if err := planner.CheckPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
+		return nil, request.ToStatus(err)
 	}
 	if req.GetReuse() {
-		plan, err := s.planner.planReuse(ctx, p, req.GetKeepDone(), true)
-		if err != nil {
-			return nil, toStatus(err)
-		}
-		op.Reuse = plan.reuse
-		if err := s.reuseRecords(ctx, op, plan.records); err != nil {
-			return nil, toStatus(fmt.Errorf("reuse the records of earlier jobs: %w", err))
-		}
-		plan.records = nil
-		freeMemoryIfLarge(dataOf(spec))
-		if err := s.recomputeReusedMetrics(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
-			return nil, toStatus(err)
-		}
-		if c := spec.GetCheckpoint(); c != nil {
-			sortNewestFirst(plan.sources)
-			c.Sources = plan.sources
-		}
-	} else if err := completeProvenance(ctx, s.engine, spec); err != nil {
-		return nil, toStatus(err)
+		err = s.planner.AddReuse(ctx, op, p)
+	} else {
+		err = planner.CompleteProvenance(ctx, s.engine, spec)
+	}
+	if err != nil {
+		return nil, request.ToStatus(err)
 	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.
-		last, err := from.sourcesFor(p.size())
+		last, err := from.SourcesFor(p.Size())
 		if err != nil {
 			return nil, err
 		}
@@ -265,42 +245,18 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 	return op, nil
 }
 
-// reuseRecords stores the layout and the rows that a map takes from earlier
-// jobs, and enters them in its spec. r may be nil.
-func (s *submitter) reuseRecords(ctx context.Context, op *journalv1.Submit, r *recordReuse) (err error) {
-	if r == nil {
-		return nil
-	}
-	data := dataOf(op.GetSpec())
-	op.DoneRecords, op.ReusedRecords = r.seeds, r.done
-	if r.layout != nil {
-		data.Tasks, op.Size = r.layout.Tasks(), r.layout.Tasks()
-		if data.Layout, err = s.outputs.writeBlob(ctx, r.layout.EncodeTo); err != nil {
-			return err
-		}
-	}
-	carrier := &rowCarrier{outputs: s.outputs, records: data.GetRecords()}
-	for _, source := range r.rows {
-		if err := carrier.addSource(ctx, source, op.GetKeptDone() && len(r.seeds) > 0); err != nil {
-			return err
-		}
-	}
-	data.EarlierRows, err = carrier.finishEarlierRows(ctx)
-	return err
-}
-
 // findSubmitted returns the job that the caller has submitted with the idempotency key, or nil.
-func (s *submitter) findSubmitted(ctx context.Context, who caller, key string) (out *volleyv1.SubmitJobResponse, err error) {
+func (s *submitter) findSubmitted(ctx context.Context, who request.Caller, key string) (out *volleyv1.SubmitJobResponse, err error) {
 	if key == "" {
 		return nil, nil
 	}
 	err = s.engine.View(ctx, func(st *state.State) {
-		if id, ok := st.JobByKey(who.storedKey(st, key)); ok {
-			out = &volleyv1.SubmitJobResponse{JobId: formatID(id), Existed: true, Job: st.Job(id).Proto()}
+		if id, ok := st.JobByKey(who.StoredKey(st, key)); ok {
+			out = &volleyv1.SubmitJobResponse{JobId: request.FormatID(id), Existed: true, Job: st.Job(id).Proto()}
 		}
 	})
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, nil
 }
@@ -322,31 +278,31 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			if d.GetJobId() == "" {
 				continue // SEQUENTIAL, see checkDepends
 			}
-			job, index, task, ok := lookupJobInProject(st, rightsOf(ctx), d.GetJobId(), spec)
+			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
 			if !ok {
-				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
+				refused = request.Invalid("dependsOn[%d]: there is no job %q", n, request.Clip(d.GetJobId()))
 				return
 			}
-			if rightsOf(ctx).namesJobOfStranger(st, d.GetJobId(), st.Job(job)) {
-				refused = invalid("dependsOn[%d]: %s", n, why.NeedsID(ownedJob(st.Job(job))))
+			if request.RightsOf(ctx).NamesJobOfStranger(st, d.GetJobId(), st.Job(job)) {
+				refused = request.Invalid("dependsOn[%d]: %s", n, why.NeedsID(request.OwnedJob(st.Job(job))))
 				return
 			}
 			dep.Job = job
 			if task && st.Job(job).Spec.GetMultiNode() != nil {
-				refused = invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, clip(d.GetJobId()), job)
+				refused = request.Invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, request.Clip(d.GetJobId()), job)
 				return
 			}
 			if task {
 				dep.Index = &index
 			}
 			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && st.Job(job).Spec.GetMultiNode() != nil {
-				refused = invalid("dependsOn[%d]: N_TO_N is for two arrays, and job %d is a multi-node job", n, job)
+				refused = request.Invalid("dependsOn[%d]: N_TO_N is for two arrays, and job %d is a multi-node job", n, job)
 				return
 			}
 		}
 	})
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, request.ToStatus(err)
 	}
 	return out, refused
 }
@@ -356,83 +312,25 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if err := s.aws.completeSpec(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	if _, err := s.resolveCheckpoint(ctx, req.GetSpec()); err != nil {
-		return nil, toStatus(err)
+	if _, err := planner.ResolveCheckpoint(ctx, s.engine, req.GetSpec()); err != nil {
+		return nil, request.ToStatus(err)
 	}
-	p, err := checkSpec(req.GetSpec())
+	p, err := jobspec.Check(req.GetSpec())
 	if err != nil {
 		return nil, err
 	}
-	defer p.close()
-	if err := rightsOf(ctx).chooseGroup(req.GetSpec()); err != nil {
+	defer p.Close()
+	if err := request.RightsOf(ctx).ChooseGroup(req.GetSpec()); err != nil {
 		return nil, err
 	}
 	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	if err := openAndCheckDataSet(ctx, p, s.blobs); err != nil {
+	if err := jobspec.OpenAndCheckDataSet(ctx, p, s.blobs); err != nil {
 		return nil, err
 	}
-	out, err := s.planner.planReuse(ctx, p, req.GetKeepDone(), false)
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return out.response, nil
-}
-
-// resolveCheckpoint resolves checkpoint.from, or returns nil if it is empty. It
-// replaces a job's name by its id, since the name may mean another job later.
-func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) (o *namedCheckpoint, err error) {
-	c := spec.GetCheckpoint()
-	if c == nil {
-		return nil, nil //nolint:nilnil // no checkpoint is named
-	}
-	c.Sources = nil
-	if c.GetFrom() == "" {
-		return nil, nil //nolint:nilnil // as above
-	}
-	id, number, numbered := strings.Cut(c.GetFrom(), "@")
-	o = &namedCheckpoint{}
-	if numbered {
-		if o.number, err = strconv.ParseUint(number, 10, 64); err != nil || o.number == 0 {
-			return nil, invalid("checkpoint.from %q: want the number of a checkpoint after @, as in 17:3@4", clip(c.GetFrom()))
-		}
-	}
-	var refused error
-	err = s.engine.View(ctx, func(st *state.State) {
-		who := rightsOf(ctx)
-		job, index, task, ok := lookupJobInProject(st, who, id, spec)
-		if !ok {
-			refused = invalid("checkpoint.from: there is no job %q", clip(id))
-			return
-		}
-		j := st.Job(job)
-		switch {
-		case who.accessTo(st, j) == seeJob:
-			refused = seeJob.requireAccess(readJob, j)
-		case j.Spec.GetCheckpoint() == nil:
-			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
-		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):
-			refused = invalid("checkpoint.from: this job and job %d must both be multi-node jobs, or neither: their checkpoints cover all ranks together", job)
-		case task && spec.GetMultiNode() != nil:
-			refused = invalid("checkpoint.from: ranks save together: name the job, %d", job)
-		case task && index >= j.Size:
-			refused = invalid("checkpoint.from: job %d has %d tasks, there is no index %d", job, j.Size, index)
-		case numbered && !task && j.Array:
-			refused = invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
-		}
-		o.job, o.shared, o.size = job, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
-		if refused == nil {
-			o.locate(st, j, index)
-		}
-		if c.From = formatID(job); task {
-			c.From += fmt.Sprint(":", index)
-		}
-		if numbered {
-			c.From += "@" + formatID(o.number)
-		}
-	})
-	return o, cmp.Or(err, refused)
+	out, err := s.planner.Preview(ctx, p, req.GetKeepDone())
+	return out, request.ToStatus(err)
 }
 
 // checkRequestLimits rejects a job that names an unknown limit for its
@@ -453,7 +351,7 @@ func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSp
 		}
 	})
 	if err != nil {
-		return toStatus(err)
+		return request.ToStatus(err)
 	}
 	return refused
 }
@@ -472,83 +370,4 @@ func (s *submitter) encryptSecrets(spec *volleyv1.JobSpec) error {
 		v.Value, v.Sealed = "", sealed
 	}
 	return nil
-}
-
-// maxRanked bounds the reused results in one range whose metric is recomputed.
-const maxRanked = 4 << 20
-
-// recomputeReusedMetrics computes the new job's metric for reused results from
-// what their tasks reported, since the earlier job may have had another metric.
-func (s *submitter) recomputeReusedMetrics(ctx context.Context, metric string, reuse []*journalv1.Reuse) error {
-	if metric == "" {
-		return nil
-	}
-	files := s.outputs.newReader()
-	defer files.close()
-	changed := make([]bool, len(reuse)) // some values differ from the earlier job's
-	var list []state.Reported
-	var of []int // for each element of list, its index in reuse
-	for at, done := 0, uint64(0); at < len(reuse); {
-		list, of = list[:0], of[:0]
-		if err := s.engine.View(ctx, func(st *state.State) {
-			for n := 0; n < blocksPerView && at < len(reuse); n++ {
-				r := reuse[at]
-				j := st.Job(r.GetFromJob()) // if nil, the submit reports the error
-				if j == nil || r.GetCount() > maxRanked || done == r.GetCount() {
-					at, done = at+1, 0
-					continue
-				}
-				var next uint64
-				list, next = j.AppendReported(list, sharding.Run{First: r.GetFromFirst() + done, Count: r.GetCount() - done}, metric)
-				done = next - r.GetFromFirst()
-				for len(of) < len(list) {
-					of = append(of, at)
-				}
-			}
-		}); err != nil {
-			return err
-		}
-		for i := range list {
-			c, r := &list[i], reuse[of[i]]
-			v := c.Value
-			if !c.OfMetric {
-				var err error
-				if c.Stored.Length > 0 {
-					c.Output, err = files.read(ctx, c.Stored)
-					if err != nil && !errors.Is(err, blob.ErrNotFound) { // a lost result is not ranked
-						return err
-					}
-				}
-				v = metricOf(c.Output, metric)
-				changed[of[i]] = changed[of[i]] || v != c.Value && !(math.IsNaN(v) && math.IsNaN(c.Value))
-			}
-			if r.Metric == nil {
-				r.Metric = slices.Repeat([]float64{math.NaN()}, int(r.GetCount()))
-			}
-			r.Metric[c.Index-r.GetFromFirst()] = v
-		}
-	}
-	for i, r := range reuse {
-		if !changed[i] {
-			r.Metric = nil // unchanged
-		}
-	}
-	return nil
-}
-
-// metricOf returns the named number in a task's reported results, or NaN.
-func metricOf(output []byte, name string) float64 {
-	// Skip parsing a long output that does not contain the name.
-	if last := name[strings.LastIndexByte(name, '.')+1:]; len(output) > 1<<10 && !strings.ContainsFunc(last, func(r rune) bool { return r > '~' || r == '"' || r == '\\' }) && !bytes.Contains(output, []byte(last)) {
-		return math.NaN()
-	}
-	o, _, err := results.Parse(output)
-	if err != nil {
-		return math.NaN()
-	}
-	v, ok, err := o.Metric(name)
-	if !ok || err != nil {
-		return math.NaN()
-	}
-	return v
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -148,9 +149,9 @@ func TestSubmitRefuses(t *testing.T) {
 			s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Manifest: []byte("rubbish")}}}
 		}, 0, []string{"manifest"}},
 		"huge manifest": {func(s *volleyv1.JobSpec) {
-			s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Manifest: make([]byte, maxManifest+1)}}}
+			s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Manifest: make([]byte, 32<<20+1)}}}
 		}, 0, []string{"map.manifest has 33554433 bytes"}},
-		"huge": {func(s *volleyv1.JobSpec) { s.Command = []string{"a", strings.Repeat("x", maxSpec)} }, 0, []string{"the job has", "bytes, at most"}},
+		"huge": {func(s *volleyv1.JobSpec) { s.Command = []string{"a", strings.Repeat("x", 44<<20)} }, 0, []string{"the job has", "bytes, at most"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec := single("bad")
@@ -220,7 +221,7 @@ func TestMetricOfReusedResults(t *testing.T) {
 			r.Output = "" // it reports nothing
 		}
 		if name := task.Spec.GetMetric().GetName(); name != "" {
-			if v := metricOf([]byte(r.Output), name); !math.IsNaN(v) {
+			if v := jobresults.MetricOf([]byte(r.Output), name); !math.IsNaN(v) {
 				r.Metric = &v
 			}
 		}
@@ -269,7 +270,7 @@ func TestMetricOf(t *testing.T) {
 		output, name string
 		want         float64
 	}{{long, "eval.loss", 2}, {long, "eval.acc", math.NaN()}, {"", "loss", math.NaN()}, {"[1]", "loss", math.NaN()}, {`{"loss":"1"}`, "loss", 1}} {
-		if got := metricOf([]byte(tc.output), tc.name); got != tc.want && !(math.IsNaN(got) && math.IsNaN(tc.want)) {
+		if got := jobresults.MetricOf([]byte(tc.output), tc.name); got != tc.want && !(math.IsNaN(got) && math.IsNaN(tc.want)) {
 			t.Errorf("%s of %.20s: %v", tc.name, tc.output, got)
 		}
 	}

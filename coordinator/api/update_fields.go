@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
@@ -27,7 +28,7 @@ func parseUpdateFields(m proto.Message, names []string, fixed ...string) (update
 	}
 	for i, name := range names {
 		if !slices.Contains(known, name) {
-			return nil, invalid("update_fields[%d] %q: want one of %s", i, clip(name), strings.Join(known, ", "))
+			return nil, request.Invalid("update_fields[%d] %q: want one of %s", i, request.Clip(name), strings.Join(known, ", "))
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil

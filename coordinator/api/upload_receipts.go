@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/secret"
 )
 
@@ -22,14 +23,14 @@ type uploadReceipts struct {
 	keys  *secret.Keeper // nil: there are no receipts
 }
 
-func (r *uploadReceipts) receiptFor(who caller, digest []byte) ([]byte, error) {
-	return r.keys.Derive(fmt.Sprintf("volley upload of %x by %s", digest, who.user))
+func (r *uploadReceipts) receiptFor(who request.Caller, digest []byte) ([]byte, error) {
+	return r.keys.Derive(fmt.Sprintf("volley upload of %x by %s", digest, who.User))
 }
 
 // write stores a receipt. If the blob existed before, other coordinators may have it, and get the receipt too.
 // Otherwise it is worth nothing without this coordinator.
-func (r *uploadReceipts) write(ctx context.Context, who caller, digest []byte, existed bool) error {
-	if r.keys == nil || who.mayReadAllBlobs() {
+func (r *uploadReceipts) write(ctx context.Context, who request.Caller, digest []byte, existed bool) error {
+	if r.keys == nil || who.MayReadAllBlobs() {
 		return nil
 	}
 	content, err := r.receiptFor(who, digest)
@@ -44,7 +45,7 @@ func (r *uploadReceipts) write(ctx context.Context, who caller, digest []byte, e
 }
 
 // exists reports whether this coordinator, or one that it reaches, has a receipt.
-func (r *uploadReceipts) exists(ctx context.Context, who caller, digest []byte) bool {
+func (r *uploadReceipts) exists(ctx context.Context, who request.Caller, digest []byte) bool {
 	if r.keys == nil {
 		return false
 	}

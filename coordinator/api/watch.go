@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -50,11 +51,11 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 	}
 	var w *watcher
 	var r jobReading
-	var access jobAccess
+	var access request.Access
 	end := func() {}
-	err = viewWholeJob(ctx, s.engine, req.GetJobId(), func(st *state.State, j *state.Job) {
+	err = request.ViewWholeJob(ctx, s.engine, req.GetJobId(), func(st *state.State, j *state.Job) {
 		w, r = s.hub.watch(st, j, every)
-		access = rightsOf(ctx).accessTo(st, j)
+		access = request.RightsOf(ctx).AccessTo(st, j)
 		end = s.followers.begin(j.ID, nil)
 	})
 	if w != nil {
@@ -65,7 +66,7 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 		return err
 	}
 	for {
-		if err := stream.Send(&volleyv1.WatchJobResponse{Job: access.presentJob(r.job)}); err != nil {
+		if err := stream.Send(&volleyv1.WatchJobResponse{Job: presentJob(access, r.job)}); err != nil {
 			return err
 		}
 		if r.terminal {
@@ -91,7 +92,7 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 				due = true
 			case <-ctx.Done():
 				pause.Stop()
-				return toStatus(ctx.Err())
+				return request.ToStatus(ctx.Err())
 			case <-s.hub.closed:
 				pause.Stop()
 				return errStopping

@@ -131,9 +131,43 @@ var layers = []layer{
 	},
 	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal"}, reason: "pure: specs and times of jobs in, verdicts out"},
 	{
+		folder: "coordinator/internal/request",
+		allow:  []string{"proto", "internal", "coordinator/blob", "coordinator/state", "coordinator/engine", "coordinator/rpccode", "coordinator/auth"},
+		reason: "callers, ids and errors are the same for every call; it knows none of the calls",
+	},
+	{
+		folder: "coordinator/internal/points", allow: []string{"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote"},
+		reason: "points follow from a spec and its data; it knows no state",
+	},
+	{
+		folder: "coordinator/internal/jobspec",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "internal/definition",
+			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
+		},
+		reason: "a spec is checked by itself, without other jobs or their results",
+	},
+	{
+		folder: "coordinator/internal/jobresults",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/dataset",
+			"coordinator/blob", "coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
+		},
+		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
+	},
+	{
+		folder: "coordinator/internal/planner",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/dataset", "coordinator/blob", "coordinator/state",
+			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
+		},
+		reason: "it completes a submit that was checked, and serves no call",
+	},
+	{
 		folder: "coordinator/api",
 		allow: []string{
-			"proto", "sharding", "internal", "coordinator/internal/reuse", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
+			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/starttime", "coordinator/eventlog",
 			"coordinator/auth",

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobspec
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// The names of limits, and of the dimensions of their costs.
+var (
+	LimitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
+	DimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
+)
+
+// LimitNames says in an error what LimitRE matches.
+const LimitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"
+
+// checkLimitUses validates the limits field of a spec. The state checks that
+// the limits exist and can grant the costs.
+func checkLimitUses(spec *volleyv1.JobSpec) error {
+	switch n := len(spec.GetLimits()); {
+	case n == 0:
+		return nil
+	case n > maxUses:
+		return request.Invalid("limits has %d entries, at most %d are allowed", n, maxUses)
+	case spec.GetMultiNode() != nil:
+		return request.Invalid("limits is for single tasks: the ranks of a multi-node job start together, and would wait for each other's permits")
+	}
+	for n, u := range spec.GetLimits() {
+		if !LimitRE.MatchString(u.GetName()) {
+			return request.Invalid("limits[%d]: %q is not the name of a limit: %s", n, request.Clip(u.GetName()), LimitNames)
+		}
+		if slices.ContainsFunc(spec.GetLimits()[:n], func(o *volleyv1.LimitUse) bool { return o.GetName() == u.GetName() }) {
+			return request.Invalid("limits[%d]: %s is there twice", n, u.GetName())
+		}
+		if err := checkLimitKey(n, u); err != nil {
+			return err
+		}
+		for k, c := range u.GetCosts() {
+			switch {
+			case c.GetDimension() == state.Requests:
+				return request.Invalid("limits[%d]: a task always costs one of %q: leave it out", n, state.Requests)
+			case !DimensionRE.MatchString(c.GetDimension()):
+				return request.Invalid("limits[%d]: %q is not a valid dimension: want 1 to 63 lower-case letters, digits, '-' and '_'", n, request.Clip(c.GetDimension()))
+			case c.GetAmount() == 0:
+				return request.Invalid("limits[%d]: a cost of 0 %s: leave it out", n, c.GetDimension())
+			case slices.ContainsFunc(u.GetCosts()[:k], func(o *volleyv1.Cost) bool { return o.GetDimension() == c.GetDimension() }):
+				return request.Invalid("limits[%d]: the cost of %s is there twice", n, c.GetDimension())
+			}
+		}
+	}
+	return nil
+}
+
+// checkLimitKey validates the key and spacing of a use of a limit.
+func checkLimitKey(n int, u *volleyv1.LimitUse) error {
+	switch key, ms := u.GetKey(), u.GetSpacingMs(); {
+	case len(key) > maxLimitKey:
+		return request.Invalid("limits[%d].key has %d bytes, at most %d are allowed: name the domain, not the whole URL", n, len(key), maxLimitKey)
+	case strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) }):
+		return request.Invalid("limits[%d].key %q has unprintable characters", n, request.Clip(key))
+	case ms < 0 || ms > maxSpacingMS:
+		return request.Invalid("limits[%d].spacing_ms %d is not in [0, %d], which is up to an hour", n, ms, maxSpacingMS)
+	case ms > 0 && key == "":
+		return request.Invalid("limits[%d].spacing_ms is for limits with keys, and no key is named", n)
+	}
+	return nil
+}
+
+// maxUses is how many limits a job may name.
+const maxUses = 8
+
+const (
+	// maxLimitKey is the maximum length of a domain name.
+	maxLimitKey = 253
+	// maxSpacingMS is an hour.
+	maxSpacingMS = 3600 * 1000
+)

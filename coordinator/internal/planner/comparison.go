@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// comparison decides which points of earlier jobs are the same work as those of
+// a new job.
+type comparison struct {
+	*points.Points
+	program sharding.ID
+	// use is what the tasks read of their position. The new job's applies to all
+	// jobs, because a job that reads something else has another program identity.
+	use      *volleyv1.PlaceUse
+	keepDone bool
+	// byRecord is set for a map whose records are reused one by one, in tasks that are formed anew.
+	byRecord bool
+	// kind is how the shards of a map with Map.data are compared as a whole.
+	kind points.IdentityKind
+	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.
+	facts   *reuse.Job
+	earlier map[uint64]*earlierJob
+}
+
+// changesSince says what makes a task of an earlier job other work than now.
+func (c *comparison) changesSince(job uint64) string {
+	j := c.earlier[job]
+	if j.changes == "" {
+		j.changes = cmp.Or(firstReasons(differences(c.Spec, j, c.byRecord)), fmt.Sprintf("the job changed since job %d", job))
+	}
+	return j.changes
+}
+
+// sharesFilesWith reports whether the tasks of an earlier job may have written where those of the new one write.
+func (c *comparison) sharesFilesWith(j *earlierJob) bool {
+	earlier := j.Spec
+	if c.Spec.GetWorkdir() != "" && reuse.WorkdirAfterMove(earlier, c.Spec) == c.Spec.GetWorkdir() {
+		return true
+	}
+	p := c.Spec.GetProvenance()
+	return j.verdict.WroteOutputs || sameCommand(c.Spec, earlier) && (len(p.GetOutputs()) > 0 ||
+		slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }))
+}
+
+// writesSameFilesAs reports whether a point of a job that shares files with the new one has written those that
+// it would write now.
+func (c *comparison) writesSameFilesAs(j *earlierJob) bool {
+	return j.verdict.WroteOutputs || sameCommand(c.Spec, j.Spec)
+}
+
+// overwrittenReason is the reason of a plan for results whose files are gone, with their number.
+func (c *comparison) overwrittenReason() string {
+	if c.Spec.GetWorkdir() == "" {
+		return "another version has overwritten the outputs of %d of them"
+	}
+	return "the workdir has another version's files for %d of them"
+}
+
+func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
+	space, err := proto.MarshalOptions{Deterministic: true}.Marshal(spaceWithoutRows(j.Spec))
+	if err != nil {
+		return workKey{}, fmt.Errorf("points of job %d: %w", j.ID, err)
+	}
+	program := c.program
+	if !c.keepDone { // with keepDone any program counts
+		program = j.program
+	}
+	return workKey{program, j.Size, sha256.Sum256(space)}, nil
+}
+
+// dependsOnPosition reports whether the job's command uses the index, the size or the first
+// record, so that a task does other work at another position.
+func (c *comparison) dependsOnPosition() bool {
+	return c.use.GetIndex() || c.use.GetSize() || c.use.GetFirst()
+}
+
+// workIdentity is the identity of what task i of p does, whose parameters or records have the
+// identity id.
+func (c *comparison) workIdentity(p *points.Points, i uint64, id sharding.ID) sharding.ID {
+	if !c.dependsOnPosition() {
+		return id
+	}
+	return id.At(c.use, p.Place(i))
+}
+
+// isWorkOf reports whether every index means the same in e as in the new job.
+func (c *comparison) isWorkOf(e *earlierWork) bool {
+	return c.Size() == e.size && c.program == e.program && proto.Equal(c.Spec.GetSpace(), spaceWithoutRows(e.spec))
+}
+
+// each calls f with the identities of all points of p, until ctx ends.
+func (c *comparison) each(ctx context.Context, p *points.Points, f func(i uint64, id sharding.ID)) error {
+	for i := range p.Size() {
+		if i&0xfff == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		id, err := p.Identity(i)
+		if err != nil {
+			return err
+		}
+		f(i, id)
+	}
+	return nil
+}
+
+// workKey identifies what the indexes of a job mean. Thousands of jobs with one
+// point each have as many keys.
+type workKey struct {
+	program sharding.ID
+	size    uint64
+	space   [sha256.Size]byte
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/internal/image/imagespec"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// containerDifferences describes the changes of a job's container that make its points run again. Either may
+// be nil.
+func containerDifferences(now, before *volleyv1.Container, since string) (out []string) {
+	img, was := now.GetImage(), before.GetImage()
+	switch {
+	case now == nil && before == nil:
+		return nil
+	case before == nil:
+		return []string{fmt.Sprintf("the image %s is new %s", img.GetName(), since)}
+	case now == nil:
+		return []string{fmt.Sprintf("the image %s was removed %s", was.GetName(), since)}
+	case img.GetDigest() == was.GetDigest():
+	case img.GetName() == was.GetName():
+		out = append(out, fmt.Sprintf("the image %s changed %s (%s, was %s)", img.GetName(), since, imagespec.ShortDigest(img.GetDigest()), imagespec.ShortDigest(was.GetDigest())))
+	default:
+		out = append(out, fmt.Sprintf("the image changed %s (%s, was %s)", since, img.GetName(), was.GetName()))
+	}
+	note := func(key string, same bool) {
+		if !same {
+			out = append(out, fmt.Sprintf("image.%s changed %s", key, since))
+		}
+	}
+	note("entrypoint", slices.Equal(now.GetEntrypoint(), before.GetEntrypoint()))
+	note("user", now.GetUser() == before.GetUser())
+	note("directory", now.GetDirectory() == before.GetDirectory())
+	note("mounts", slices.EqualFunc(now.GetMounts(), before.GetMounts(), func(a, b *volleyv1.Mount) bool {
+		return a.GetSource() == b.GetSource() && a.GetTarget() == b.GetTarget() && a.GetReadOnly() == b.GetReadOnly()
+	}))
+	return out
+}
+
+// differences describes what has changed in the job since an earlier one, apart
+// from its points.
+func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out []string) {
+	if before.verdict.Accepted {
+		return nil
+	}
+	since := fmt.Sprintf("since job %d", before.ID)
+	if !slices.Equal(now.GetCommand(), before.Spec.GetCommand()) || now.GetRun() != before.Spec.GetRun() {
+		out = append(out, "the command changed "+since)
+	}
+	if now.GetWorkdir() != reuse.WorkdirAfterMove(before.Spec, now) {
+		out = append(out, "the working directory changed "+since)
+	}
+	out = append(out, containerDifferences(now.GetContainer(), before.Spec.GetContainer(), since)...)
+	env := map[string]string{}
+	for _, e := range before.Spec.GetEnv() {
+		env[e.GetName()] = e.GetValue()
+	}
+	for _, e := range now.GetEnv() {
+		switch v, ok := env[e.GetName()]; {
+		case !ok:
+			out = append(out, fmt.Sprintf("env %s is new %s", e.GetName(), since))
+		case v != e.GetValue():
+			out = append(out, fmt.Sprintf("env %s changed %s", e.GetName(), since))
+		}
+		delete(env, e.GetName())
+	}
+	for _, e := range before.Spec.GetEnv() {
+		if _, ok := env[e.GetName()]; ok {
+			out = append(out, fmt.Sprintf("env %s was removed %s", e.GetName(), since))
+		}
+	}
+	out = append(out, before.verdict.Changes...)
+	if a, b := now.GetSpace().GetMap(), before.Spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !byRecord {
+		out = append(out, "the shards of the map changed "+since)
+	}
+	if multiNodeIdentity(now) != multiNodeIdentity(before.Spec) {
+		out = append(out, "multiNode changed "+since)
+	}
+	return out
+}
+
+// noteOlderChanges says why points have changed if the newest job, which did not run them, is the same work.
+func noteOlderChanges(p *volleyv1.PlanJobResponse, now *comparison, jobs []*earlierJob) {
+	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return !j.verdict.Same })
+	if p.GetChanged() > 0 && len(p.GetReasons()) == 0 && i >= 0 {
+		p.Reasons = differences(now.Spec, jobs[i], now.byRecord)
+	}
+}
+
+// noteChangedResources adds a reason to a plan that reuses results although the job asks for other
+// resources, which are no part of its identity.
+func noteChangedResources(p *volleyv1.PlanJobResponse, now *volleyv1.JobSpec, before *earlierJob) {
+	if p.GetReused() == 0 && p.GetRecords().GetReused() == 0 {
+		return
+	}
+	same := func(a, b *volleyv1.Resources) bool {
+		return proto.Equal(cmp.Or(a, &volleyv1.Resources{}), cmp.Or(b, &volleyv1.Resources{}))
+	}
+	if !same(now.GetResources(), before.Spec.GetResources()) ||
+		!slices.EqualFunc(now.GetMultiNode().GetGroups(), before.Spec.GetMultiNode().GetGroups(), func(a, b *volleyv1.NodeGroup) bool {
+			return same(a.GetResources(), b.GetResources())
+		}) {
+		p.Reasons = append(p.Reasons, fmt.Sprintf("resources changed since job %d, but results are reused anyway: --fresh runs all again", before.ID))
+	}
+}
+
+// multiNodeIdentity is the part of a job's identity that comes from multiNode.
+// Settings that do not affect the work are not in it.
+func multiNodeIdentity(spec *volleyv1.JobSpec) sharding.ID {
+	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: spec.GetMultiNode()})
+}

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package planner decides which results, rows and checkpoints a new job takes from earlier jobs of its
+// name. It matches points and records; package reuse says whether an earlier job's inputs still count.
+// Only the caller's own jobs are compared, since anybody can submit a job of any name.
+//
+// Planning grows with the number of points, so it runs in the caller's goroutine on copies from bounded
+// views, and only a few plans run at a time. The state may change meanwhile: it checks the reused
+// results again when it applies the submit. [Planner.Preview] stores nothing durable.
+// [Planner.AddReuse] may write blobs, which are collected if no job comes to refer to them. Both
+// complete the provenance in the spec that they are given.
+//
+// # Maps
+//
+// A map with Map.data is planned by record. recordMatcher compares its records with those of earlier
+// jobs, taskFormer forms its tasks from theirs and from what is left, and rowCarrier makes it refer to
+// their rows, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan
+// of a preview is kept for the submit that follows, unless something that it depends on has changed.
+package planner

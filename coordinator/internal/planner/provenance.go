@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// factsOf copies what package reuse needs of a job.
+func factsOf(st *state.State, j *state.Job) *reuse.Job {
+	counts := j.Counts()
+	facts := &reuse.Job{
+		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.State() == succeeded,
+		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
+	}
+	facts.Started, facts.Stopped = timesOf(j)
+	recorded := j.Spec.GetProvenance().GetUpstream()
+	for _, d := range j.Depends() {
+		if d.GetJob() == 0 {
+			continue
+		}
+		dependency := describeDependency(st, d.GetJob(), d.Index, d.GetType())
+		if n := len(facts.Dependencies); n < len(recorded) {
+			dependency.Digest = recorded[n].GetDigest()
+		} else if dependency.Spec != nil {
+			dependency.Digest, _ = identifyResults(st, d.GetJob(), d.Index, dependency.PairsTasks)
+		}
+		facts.Dependencies = append(facts.Dependencies, dependency)
+	}
+	return facts
+}
+
+// maxDependents bounds the dependents that one comparison looks at.
+const maxDependents = 256
+
+// addDependents gives jobs their dependents, as long as there is room. The newest come first.
+func addDependents(st *state.State, who request.Caller, jobs []*reuse.Job) {
+	room := maxDependents
+	for _, facts := range jobs {
+		seen := map[uint64]bool{}
+		for open := slices.Clone(st.Job(facts.ID).Dependents()); len(open) > 0 && room > 0; room-- {
+			j := st.Job(open[len(open)-1])
+			if open = open[:len(open)-1]; j != nil && !seen[j.ID] && who.Owns(j) {
+				seen[j.ID], open = true, append(open, j.Dependents()...)
+				facts.Dependents = append(facts.Dependents, factsOf(st, j))
+			}
+		}
+	}
+}
+
+// timesOf returns when a job started and stopped, or reuse.Never.
+func timesOf(j *state.Job) (started, stopped int64) {
+	if stopped = reuse.Never; j.Terminal() {
+		stopped = j.Stopped
+	}
+	return cmp.Or(j.Started, reuse.Never), stopped
+}
+
+// newJobFacts is factsOf for a job that is not submitted yet. It records the results of its dependencies in
+// its provenance, and resets the other fields that only the coordinator sets.
+func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *reuse.Job {
+	facts := &reuse.Job{Spec: spec}
+	var upstream []*volleyv1.Upstream
+	for _, d := range spec.GetDependsOn() {
+		job, index, isTask, ok := request.LookupJobInProject(st, who, d.GetJobId(), spec)
+		if !ok || d.GetJobId() == "" {
+			continue // a submit is refused, unless it is SEQUENTIAL
+		}
+		var task *uint64
+		if isTask {
+			task = &index
+		}
+		dependency := describeDependency(st, job, task, d.GetType())
+		dependency.Digest, dependency.CompleteAt = identifyResults(st, job, task, dependency.PairsTasks)
+		facts.Dependencies = append(facts.Dependencies, dependency)
+		upstream = append(upstream, &volleyv1.Upstream{Digest: dependency.Digest, Pending: dependency.CompleteAt == reuse.Never})
+	}
+	if p := spec.GetProvenance(); p != nil {
+		p.Upstream, p.Outputs, p.AcceptedJobs = upstream, nil, nil
+	}
+	return facts
+}
+
+// jobsForOutputs is how many earlier jobs tell a job without reuse what its outputs are.
+const jobsForOutputs = 16
+
+// CompleteProvenance sets what the coordinator records of a job that reuses nothing, for later jobs that may.
+func CompleteProvenance(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) error {
+	p := spec.GetProvenance()
+	if p == nil {
+		return nil
+	}
+	if p.Upstream, p.Outputs, p.AcceptedJobs = nil, nil, nil; len(p.GetWatched()) == 0 && len(spec.GetDependsOn()) == 0 {
+		return nil
+	}
+	who := request.RightsOf(ctx)
+	var now *reuse.Job
+	var earlier []*reuse.Job
+	if err := eng.View(ctx, func(st *state.State) {
+		now = newJobFacts(st, who, spec)
+		named := st.JobsNamed(spec.GetName())
+		for _, id := range slices.Backward(named[max(0, len(named)-recentJobs):]) {
+			if j := st.Job(id); len(earlier) < jobsForOutputs && who.Owns(j) && provenance.SameProject(j.Spec, spec) {
+				earlier = append(earlier, factsOf(st, j))
+			}
+		}
+		addDependents(st, who, earlier)
+	}); err != nil {
+		return err
+	}
+	p.Outputs = reuse.FindOutputs(now, earlier)
+	markWrittenByDependencies(now)
+	return nil
+}
+
+// markWrittenByDependencies tells workers which files of a new job are expected to change before it starts.
+// It comes after all comparisons, to which MayWrite means the job's own writing.
+func markWrittenByDependencies(now *reuse.Job) {
+	for _, w := range now.Spec.GetProvenance().GetWatched() {
+		w.MayWrite = w.GetMayWrite() || w.FileSize != nil && !w.GetCopied() && now.MayBeWrittenByDependency(w.GetPath())
+	}
+}
+
+// judgeEarlierJobs returns those jobs of a name that are of the new job's project, each with its verdict.
+func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlierJob {
+	p := now.Spec.GetProvenance()
+	newest := jobs[0]
+	jobs = jobsOfProject(now, jobs)
+	if len(jobs) == 0 {
+		out.response.Hints = append(out.response.Hints, fmt.Sprintf(
+			"job %d of this name is of another project, in %s; if this one is a copy of it, --accept takes its results", newest.ID, newest.Spec.GetSubmitDir()))
+		return nil
+	}
+	facts := make([]*reuse.Job, len(jobs))
+	now.earlier = make(map[uint64]*earlierJob, len(jobs))
+	for i, j := range jobs {
+		facts[i], now.earlier[j.ID] = j.facts, j
+	}
+	if p != nil {
+		p.Outputs = reuse.FindOutputs(now.facts, facts)
+		out.response.Outputs = p.GetOutputs()
+	}
+	verdicts := reuse.Compare(now.facts, facts)
+	if p.GetAccept() && !slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending) {
+		p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {
+			return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !provenance.SameProject(j.Spec, now.Spec)
+		})
+	} else if p.GetAccept() {
+		out.response.Hints = append(out.response.Hints, "--accept is ignored: a job that this one depends on has not succeeded yet")
+	}
+	if len(p.GetAcceptedJobs()) > 0 {
+		i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.ID == p.GetAcceptedJobs()[0] })
+		jobs[i].verdict = verdicts[i]
+		changes := differences(now.Spec, jobs[i], true)
+		for _, stale := range verdicts[i].Stale {
+			changes = append(changes, stale.Reason)
+		}
+		out.response.Reasons = append(out.response.Reasons, "accepted: "+cmp.Or(firstReasons(changes), fmt.Sprintf("the results of job %d", jobs[i].ID)))
+		verdicts = reuse.Compare(now.facts, facts)
+	}
+	for i, j := range jobs {
+		j.verdict, j.program = verdicts[i], now.program
+		if !j.verdict.Same {
+			id := sharding.JobIdentity(j.Spec)
+			sum := sha256.Sum256(id[:])
+			copy(j.program[:], sum[:])
+		}
+		j.Foreign = j.Foreign || j.verdict.OwnResultsOnly && !now.keepDone
+		j.InputsChanged = j.InputsChanged && !j.verdict.Accepted
+	}
+	out.response.Hints = slices.Concat(out.response.Hints, jobs[0].verdict.Hints)
+	if jobs[0].verdict.Same {
+		out.response.Hints = append(out.response.Hints, reuse.OutputHints(now.facts, facts)...)
+	}
+	return jobs
+}
+
+// jobsOfProject leaves out the jobs of other projects. Where a client has not said what its project is, a job
+// from another folder counts if nothing else differs. --accept takes the newest job if the project has none.
+func jobsOfProject(now *comparison, jobs []*earlierJob) []*earlierJob {
+	if len(now.Spec.GetProvenance().GetProject()) == 0 {
+		return jobs
+	}
+	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool {
+		isKnown := len(j.Spec.GetProvenance().GetProject()) > 0
+		return !provenance.SameProject(j.Spec, now.Spec) && (isKnown || sharding.JobIdentity(j.Spec) != now.program)
+	})
+	if len(own) == 0 && now.Spec.GetProvenance().GetAccept() {
+		return jobs[:1]
+	}
+	return own
+}

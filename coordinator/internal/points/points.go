@@ -1,0 +1,330 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package points
+
+import (
+	"container/list"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/secret"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Points computes what the indexes of a job stand for. It is not safe for
+// concurrent use, but a closed one may be shared and copied by fork.
+type Points struct {
+	Spec     *volleyv1.JobSpec
+	space    *sharding.Space
+	Manifest *sharding.Manifest
+	shards   *sharding.Shards
+	reader   *sharding.Reader
+	digests  []byte
+	// whole is the digest of the data set and its sharding, used when there are
+	// no digests per shard.
+	whole [sha256.Size]byte
+
+	// For a map with Map.data. OpenData sets Set and Records, and Identities is
+	// set for a comparison.
+	shared     *sharedSet
+	Set        *dataset.Set
+	Records    *dataset.Reader
+	Identities *IdentityReader
+}
+
+// sharedSet is the data set of a job, which the forks of its points open once.
+type sharedSet struct {
+	mu  sync.Mutex
+	set *dataset.Set
+	s3  *remote.Client // see submittersClient
+}
+
+// OpenData opens the data set, if the job has one. The points may then be used
+// until ctx ends.
+func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) {
+	if p.shared == nil {
+		return nil
+	}
+	p.shared.mu.Lock()
+	defer p.shared.mu.Unlock()
+	if p.shared.set == nil {
+		if p.shared.set, err = dataset.Open(ctx, p.Spec, blobs); err != nil {
+			return err
+		}
+	}
+	p.Set, p.Records = p.shared.set, p.shared.set.NewReader(remote.WithClient(ctx, p.shared.s3))
+	p.Records.SkipFileChecks()
+	return nil
+}
+
+// digestSize is the length of one element of Map.shard_digests.
+const digestSize = 8
+
+// New returns the points of a spec, which the caller must close.
+func New(spec *volleyv1.JobSpec) (*Points, error) {
+	p := &Points{Spec: spec}
+	switch kind := spec.GetSpace().GetKind().(type) {
+	case *volleyv1.Space_Sweep:
+		space, err := sharding.NewSpace(kind.Sweep)
+		if err != nil {
+			return nil, err
+		}
+		p.space = space
+	case *volleyv1.Space_Map:
+		if err := p.readMap(kind.Map); err != nil {
+			return nil, err
+		}
+	}
+	return p.fork(), nil
+}
+
+func (p *Points) readMap(m *volleyv1.Map) error {
+	if m.GetData() != nil {
+		p.shared = &sharedSet{s3: submittersClient(p.Spec, nil)}
+		return nil
+	}
+	var err error
+	if p.Manifest, err = sharding.ParseManifest(m.GetManifest()); err != nil {
+		return err
+	}
+	if p.shards, err = sharding.Split(p.Manifest, m.GetShard()); err != nil {
+		return err
+	}
+	if uint64(len(m.GetShardDigests())) == digestSize*p.shards.Len() {
+		p.digests = m.GetShardDigests()
+		return nil
+	}
+	// The sharding is part of the digest: shard 3 of ten rows each is not shard 3
+	// of a hundred.
+	shard, err := proto.MarshalOptions{Deterministic: true}.Marshal(m.GetShard())
+	if err != nil {
+		return err
+	}
+	h := sha256.New()
+	h.Write(binary.LittleEndian.AppendUint64(nil, uint64(len(shard))))
+	h.Write(shard)
+	h.Write(m.GetManifest())
+	h.Sum(p.whole[:0])
+	return nil
+}
+
+// fork returns a copy that shares everything but the open file.
+func (p *Points) fork() *Points {
+	n := *p
+	n.reader, n.Records, n.Identities = nil, nil, nil
+	if p.Manifest != nil {
+		// If the coordinator cannot read the data set, rows name their records by
+		// number only.
+		if r, err := p.Manifest.Open(p.Spec.GetSubmitDir()); err == nil {
+			n.reader = r
+		}
+	}
+	return &n
+}
+
+// Close closes the files that the points have open.
+func (p *Points) Close() {
+	if p.reader != nil {
+		_ = p.reader.Close()
+		p.reader = nil
+	}
+	if p.Records != nil {
+		_ = p.Records.Close()
+		p.Records = nil
+	}
+}
+
+// Size is the number of indexes.
+func (p *Points) Size() uint64 {
+	switch kind := p.Spec.GetSpace().GetKind().(type) {
+	case nil:
+		if m := p.Spec.GetMultiNode(); m != nil {
+			return sharding.Ranks(m)
+		}
+		return 1
+	case *volleyv1.Space_Sweep:
+		return p.space.Len()
+	case *volleyv1.Space_Map:
+		if d := kind.Map.GetData(); d != nil {
+			return d.GetTasks()
+		}
+		return p.shards.Len()
+	case *volleyv1.Space_Array:
+		return kind.Array
+	default:
+		return 0
+	}
+}
+
+// Params renders the point of an index as a JSON object; "" for plain arrays.
+func (p *Points) Params(i uint64) string {
+	switch {
+	case p.space != nil:
+		if pt, err := p.space.At(i); err == nil {
+			return string(pt.AppendWritten(nil))
+		}
+	case p.shards != nil && i < p.shards.Len():
+		run := p.shards.At(i)
+		// All rows of a job have the same columns, even if the last shard has one
+		// record.
+		if !hasManyRecords(p.Spec.GetSpace().GetMap().GetShard()) && p.reader != nil {
+			if rec, err := p.reader.Record(run.First); err == nil {
+				return string(rec.Point.AppendWritten(nil))
+			}
+		}
+		return shardParams(run)
+	case p.Records != nil && i < p.Size():
+		run := p.recordsOf(i)
+		if !dataset.HasShards(p.Spec.GetSpace().GetMap()) {
+			if pt, err := p.Records.Point(run.First); err == nil {
+				return string(pt.AppendWritten(nil))
+			}
+		}
+		return shardParams(run)
+	}
+	return ""
+}
+
+func shardParams(records sharding.Run) string {
+	return fmt.Sprintf(`{"first":%d,"count":%d}`, records.First, records.Count)
+}
+
+// recordsOf returns the first record of a task and the number of its records,
+// which are successive if the layout is in order. The data set must be open.
+func (p *Points) recordsOf(i uint64) sharding.Run {
+	run := p.Set.Layout().Positions(i, 1)
+	for r := range p.Set.Layout().RecordsAt(run) {
+		return sharding.Run{First: r.First, Count: run.Count}
+	}
+	return run
+}
+
+// hasManyRecords reports whether a task may get several records.
+func hasManyRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetBytes() > 0 }
+
+// Identity identifies the parameters or records of an index. In two jobs with
+// the same sharding.JobIdentity, equal identities mean the same work.
+func (p *Points) Identity(i uint64) (id sharding.ID, err error) {
+	switch {
+	case p.space != nil:
+		pt, err := p.space.At(i)
+		return sharding.ParamsIdentity(pt), err
+	case p.shards != nil:
+		switch {
+		case i >= p.shards.Len():
+			return id, errNoPoint
+		case p.digests != nil:
+			copy(id[:], p.digests[i*digestSize:(i+1)*digestSize])
+		default:
+			sum := sha256.Sum256(binary.LittleEndian.AppendUint64(p.whole[:sha256.Size:sha256.Size], i))
+			copy(id[:], sum[:])
+		}
+		return id, nil
+	case p.shared != nil:
+		if p.Identities == nil || i >= p.Size() {
+			return id, errNoPoint
+		}
+		return p.Identities.ofShard(p.recordsOf(i))
+	case p.Spec.GetSpace() != nil:
+		binary.LittleEndian.PutUint64(id[:], i)
+		return id, nil
+	default:
+		return sharding.ParamsIdentity(sharding.Point{}), nil
+	}
+}
+
+// Place returns the position of a task in the job.
+func (p *Points) Place(i uint64) sharding.Place {
+	at := sharding.Place{Index: i, Size: p.Size()}
+	if p.shards != nil && i < p.shards.Len() {
+		at.First = p.shards.At(i).First
+	} else if p.Set != nil && i < at.Size {
+		at.First = p.recordsOf(i).First
+	}
+	return at
+}
+
+// cachedPoints is how many jobs' points are kept.
+const cachedPoints = 8
+
+// Cache is an LRU cache of the points of jobs. A space with conditions
+// takes up to seconds to enumerate, and every page of a task listing needs it.
+type Cache struct {
+	secrets *secret.Keeper // may be nil
+
+	mu    sync.Mutex
+	jobs  map[uint64]*list.Element
+	order *list.List // of *pointEntry, most recently used first
+}
+
+type pointEntry struct {
+	job  uint64
+	once sync.Once
+	p    *Points
+	err  error
+}
+
+// NewCache returns an empty cache. secrets may be nil.
+func NewCache(secrets *secret.Keeper) *Cache {
+	return &Cache{secrets: secrets, jobs: map[uint64]*list.Element{}, order: list.New()}
+}
+
+// Clear forgets all jobs.
+func (c *Cache) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.jobs)
+	c.order.Init()
+}
+
+// Get returns the points of a job, whose spec never changes. The caller must
+// close them.
+func (c *Cache) Get(job uint64, spec *volleyv1.JobSpec) (*Points, error) {
+	c.mu.Lock()
+	at := c.jobs[job]
+	if at == nil {
+		at = c.order.PushFront(&pointEntry{job: job})
+		c.jobs[job] = at
+		if c.order.Len() > cachedPoints {
+			old := c.order.Remove(c.order.Back())
+			if e, ok := old.(*pointEntry); ok {
+				delete(c.jobs, e.job)
+			}
+		}
+	} else {
+		c.order.MoveToFront(at)
+	}
+	e, ok := at.Value.(*pointEntry)
+	c.mu.Unlock()
+	if !ok {
+		return New(spec)
+	}
+	// Outside the lock, and only once for concurrent callers.
+	e.once.Do(func() {
+		if e.p, e.err = New(spec); e.err == nil {
+			e.p.Close()
+			if e.p.shared != nil {
+				e.p.shared.s3 = submittersClient(spec, c.secrets)
+			}
+		}
+	})
+	if e.err != nil {
+		return nil, e.err
+	}
+	return e.p.fork(), nil
+}
+
+// DataOf returns the data set of a map that knows its records, or nil.
+func DataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
+
+// errNoPoint is returned for an index outside the job.
+var errNoPoint = errors.New("there is no point")

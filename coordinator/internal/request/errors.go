@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package request
+
+import (
+	"errors"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/rpccode"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text"
+)
+
+// ToStatus maps an error to a gRPC status, for all services.
+func ToStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	code := rpccode.Of(err)
+	switch {
+	case errors.Is(err, blob.ErrNotFound):
+		code = codes.NotFound
+	case errors.Is(err, blob.ErrDigest), errors.Is(err, blob.ErrTooLarge):
+		code = codes.InvalidArgument
+	case errors.Is(err, blob.ErrPeers):
+		code = codes.Unavailable
+	}
+	text := err.Error()
+	if code == codes.InvalidArgument {
+		// Drop the operation and "invalid", which the caller knows. The text then
+		// begins with the field, which the client looks up in the job file.
+		text = strings.Replace(strings.TrimPrefix(text, "submit: "), state.ErrInvalid.Error()+": ", "", 1)
+	}
+	return status.Error(code, text)
+}
+
+// Invalid returns the error for a bad request. Its text begins with the field.
+func Invalid(format string, args ...any) error {
+	return status.Errorf(codes.InvalidArgument, format, args...)
+}
+
+// NotFound returns the error for a job that does not exist.
+func NotFound(id string) error {
+	return status.Errorf(codes.NotFound, "there is no job %q", Clip(id))
+}
+
+// Clip truncates user input that is quoted in an error.
+func Clip(s string) string { return text.Clip(s, 200) }
