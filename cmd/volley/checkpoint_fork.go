@@ -28,7 +28,7 @@ This is volley submit --set checkpoint.from=JOB:INDEX; volley run takes that too
 			if cmd.Flags().Changed("number") {
 				from += fmt.Sprint("@", number)
 			}
-			o.from.file, o.from.set = args[1], append(o.from.set, fmt.Sprintf("checkpoint.from=%q", from))
+			o.from.File, o.from.Set = args[1], append(o.from.Set, fmt.Sprintf("checkpoint.from=%q", from))
 			return runSubmit(cmd.Context(), a, o)
 		},
 	}

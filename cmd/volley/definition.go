@@ -5,9 +5,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -37,7 +35,8 @@ operator have registered; if there is none, that of anybody.`,
 }
 
 func newDefinitionRegisterCommand(a *app) *cobra.Command {
-	from := jobSource{registers: true}
+	var from jobSource
+	from.Register = true
 	c := &cobra.Command{
 		Use:   "register FILE | - | -- COMMAND...",
 		Short: "Store a job as the next revision of its name",
@@ -61,23 +60,23 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 	if err != nil {
 		return err
 	}
-	l, sub, err := loadJob(ctx, a, from)
+	j, err := loadJob(ctx, a, from)
 	if err != nil {
 		return err
 	}
-	defer l.Close()
+	defer j.Close()
 	s, err := a.openSession(ctx, sessionOptions{create: true})
 	if err != nil {
 		return err
 	}
 	defer s.closeWithError(&err)
-	warnLargeFiles(a.err, s, l)
-	if err := storeLocalImage(ctx, a.err, s, l); err != nil {
+	submitter := newSubmitter(a, s)
+	if err := prepareJob(ctx, a, submitter, j); err != nil {
 		return err
 	}
-	d, err := s.RegisterDefinition(ctx, l.Definition, sub.Files, sub.Blobs)
+	d, err := submitter.Register(ctx, j)
 	if err != nil {
-		return withSourcePosition(l, err)
+		return err
 	}
 	switch format {
 	case render.FormatJSON, render.FormatYAML:
@@ -100,16 +99,10 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 
 // activeDefinition returns the revision that --definition names. It creates no state directory.
 func activeDefinition(ctx context.Context, a *app, id string) (d *volleyv1.Definition, err error) {
-	if to, err := a.resolveTarget(); err == nil && to.Addr == "" {
-		if _, err := a.stateDir(false); errors.Is(err, fs.ErrNotExist) {
-			return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no definition %q: `volley definition register` stores one", id)}
-		}
-	}
-	err = a.withSession(ctx, func(s *session) error {
-		return s.retryOnRejoin(ctx, sessionOptions{}, func() (err error) {
-			d, err = s.Definition(ctx, id)
-			return err
-		})
+	notFound := &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no definition %q: `volley definition register` stores one", id)}
+	err = askExistingCoordinator(ctx, a, notFound, func(s *session) (err error) {
+		d, err = s.Definition(ctx, id)
+		return err
 	})
 	if err == nil && d.GetDeregisteredAt() != 0 {
 		return nil, &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("definition %s was deregistered: `volley definition ls %s` lists the active revisions", definition.ID(d), d.GetName())}

@@ -239,7 +239,7 @@ PATH:TAG chooses one of several images in a file.`,
 }
 
 func loadImage(ctx context.Context, a *app, s *session, local *image.Local, names []string) error {
-	if err := storeLayers(ctx, a.err, s, local.Image, local); err != nil {
+	if err := newSubmitter(a, s).StoreLayers(ctx, local.Image, local); err != nil {
 		return err
 	}
 	for _, name := range names {

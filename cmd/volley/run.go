@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/progress"
 	"github.com/volley-batch/volley/internal/provenance"
 	"github.com/volley-batch/volley/internal/render"
@@ -30,14 +29,11 @@ import (
 type runOptions struct {
 	from      jobSource
 	fresh     bool
-	keepDone  bool
-	accept    bool
 	keepGoing bool
 	jobs      int
 	watch     bool
 	logs      bool
 	logsGiven bool
-	dryRun    bool
 	fakeGPUs  string
 	maxOutput string
 	keep      keepOptions
@@ -96,8 +92,8 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	f := c.Flags()
 	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
-	f.BoolVar(&o.keepDone, "keep-done", false, keepDoneHelp)
-	f.BoolVar(&o.accept, "accept", false, "declare that what has changed since the last results does not matter: they stay done")
+	f.BoolVar(&o.from.KeepDone, "keep-done", false, keepDoneHelp)
+	f.BoolVar(&o.from.Accept, "accept", false, "declare that what has changed since the last results does not matter: they stay done")
 	c.MarkFlagsMutuallyExclusive("fresh", "keep-done", "accept")
 	c.MarkFlagsMutuallyExclusive("no-reuse", "keep-done", "accept")
 	f.BoolVar(&o.keepGoing, "keep-going", true, "continue after a failed task; --keep-going=false terminates the job at the first one")
@@ -109,7 +105,7 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
 	f.BoolVar(&o.from.stdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
 	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
-	f.BoolVar(&o.dryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
+	f.BoolVar(&o.from.DryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
 	return c
 }
 
@@ -122,8 +118,7 @@ type runner struct {
 	format  render.Format
 	// messages receives text for people, as opposed to the result.
 	messages       io.Writer
-	file           *jobfile.Loaded
-	noun           string
+	job            *submit.Job
 	session        *session
 	sessionOptions sessionOptions
 	// ownJobID is the job that this command has submitted, or empty.
@@ -133,9 +128,7 @@ type runner struct {
 }
 
 func runJob(ctx context.Context, a *app, o runOptions) (err error) {
-	if !o.from.isFile() && !o.keepDone {
-		o.fresh = true
-	}
+	o.from.Reuse = !o.fresh && o.from.isFile()
 	r := &runner{app: a, options: o, messages: a.out}
 	if r.format, err = a.format(); err != nil {
 		return err
@@ -146,30 +139,25 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.jobs < 0 {
 		return usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
 	}
-	o.from.dryRun = o.dryRun
-	l, sub, err := loadJob(ctx, a, &o.from)
-	if o.from.stdinFile != "" {
-		defer os.Remove(o.from.stdinFile) // best effort
+	l, err := loadJob(ctx, a, &o.from)
+	if o.from.Stdin != "" {
+		defer os.Remove(o.from.Stdin) // best effort
 	}
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	if o.accept && (o.fresh || l.NoReuse) {
+	if o.from.Accept && !l.Reuses() {
 		return usagef("--accept has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`")
 	}
-	if o.accept {
-		sub.Spec.Provenance.Accept = true
-	}
-	o.fresh = o.fresh || l.NoReuse && !o.keepDone
-	r.options.fresh, r.file, r.noun = o.fresh, l, progress.Noun(sub.Spec)
+	r.job = l
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {
 		o.logs = forPeople && !o.from.isFile() && l.Size == 1
 	}
 	var cancel context.CancelCauseFunc
 	interrupt := func() { cancel(errInterrupted) }
-	if o.logs && !o.dryRun {
+	if o.logs && !o.from.DryRun {
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 		r.output = newOutputFollower(a, l.Size, interrupt)
@@ -180,7 +168,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	case !forPeople:
 		r.messages = io.Discard
 	}
-	r.sessionOptions = sessionOptions{create: !o.dryRun, allowTemp: o.dryRun, worker: !o.dryRun, ownJobs: &embedded.OwnJobs{}, fresh: o.fresh, keep: o.keep, fakeGPUs: o.fakeGPUs}
+	r.sessionOptions = sessionOptions{create: !o.from.DryRun, allowTemp: o.from.DryRun, worker: !o.from.DryRun, ownJobs: &embedded.OwnJobs{}, fresh: !l.Reuses(), keep: o.keep, fakeGPUs: o.fakeGPUs}
 	if r.sessionOptions.maxOutput, err = parseMaxOutput(o.maxOutput); err != nil {
 		return err
 	}
@@ -191,9 +179,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	if !o.dryRun && o.from.isFile() { // other jobs of one name may be unrelated
+	if !o.from.DryRun && o.from.isFile() { // other jobs of one name may be unrelated
 		first.before = func(ctx context.Context, c *client.Client) error {
-			return r.terminateAbandonedRun(ctx, c, sub.Spec)
+			return r.terminateAbandonedRun(ctx, c, l.Spec)
 		}
 	}
 	if r.session, err = a.openSession(ctx, first); err != nil {
@@ -210,26 +198,27 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
 	}
-	if err := fitJobToCluster(ctx, a.err, r.session, l, &sub); err != nil {
-		return err
+	submitter := newSubmitter(a, r.session)
+	submitter.OwnJobs = r.sessionOptions.ownJobs
+	submitter.Retry = func(ctx context.Context, call func() error) error {
+		return r.session.retryOnRejoin(ctx, r.sessionOptions, func() error {
+			submitter.Client, submitter.Embedded = r.session.Client, r.session.embedded
+			return call()
+		})
 	}
-	sub.KeepDone = o.keepDone && !o.from.sharesName()
 	defer func() {
 		if client.Kind(err) == client.Unreachable {
 			a.signals.warnJobStillRunning()
 		}
 	}()
-	warnLargeFiles(a.err, r.session, l)
-	warnOfEarlyReads(ctx, a.err, r.session, l)
-	warnOfUnknownQueue(ctx, a.err, r.session, l.Spec.GetQueue(), true)
-	if !o.dryRun {
-		if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return storeLocalImage(ctx, a.err, r.session, l) }); err != nil {
-			return err
-		}
+	if err := prepareJob(ctx, a, submitter, l); err != nil {
+		return err
 	}
+	warnOfEarlyReads(ctx, a.err, r.session, l.Loaded)
+	warnOfUnknownQueue(ctx, a.err, r.session, l.Spec.GetQueue(), true)
 	for {
-		id, err := r.submitOrJoin(ctx, sub)
-		if err != nil || o.dryRun {
+		id, err := r.submitOrJoin(ctx, submitter)
+		if err != nil || o.from.DryRun {
 			return err
 		}
 		if resubmit, err := r.followToEnd(ctx, id); !resubmit {
@@ -253,70 +242,31 @@ func terminatedByOwnCommand(j *volleyv1.Job) bool {
 	return j.GetStatusReason() == reasonInterrupted || j.GetStatusReason() == reasonSuperseded
 }
 
-// submitOrJoin plans and submits the job, or finds a running one that does the same work, and
-// returns its id.
-func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id string, err error) {
-	if r.options.fresh {
-		if r.output == nil || r.file.Size > 1 {
-			fmt.Fprintln(r.messages, sizeText(sub.Spec, r.file.Size))
+// submitOrJoin prints the plan, and returns the id of the job to follow.
+func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) (string, error) {
+	id, joined, err := submitter.SubmitOrJoin(ctx, r.job, func(p *volleyv1.PlanJobResponse) error {
+		if err := r.printPlan(ctx, p); err != nil || r.options.from.DryRun || p.GetSameWork() {
+			return err
 		}
-	} else {
-		if r.session.embedded != nil && !r.options.dryRun {
-			// Hold the lock until the submit, so that the same command in another terminal finds
-			// this job. A cluster has no such lock: two simultaneous commands make two jobs.
-			release, err := r.session.embedded.LockSubmit(ctx)
-			if err != nil {
-				return "", err
-			}
-			defer release()
+		if ctx.Err() != nil {
+			return errInterrupted
 		}
-		p, err := r.printPlan(ctx, sub)
-		if err != nil {
-			return "", err
+		if r.session.embedded == nil {
+			r.signals.remote.Store(new(string))
 		}
-		if p.SameWork && !r.options.dryRun {
-			fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", p.LiveJobId)
-			return p.LiveJobId, nil
+		return nil
+	})
+	switch {
+	case joined:
+		fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", id)
+	case id != "":
+		if r.ownJobID = id; r.session.embedded == nil {
+			r.signals.remote.Store(&r.ownJobID)
 		}
+	case client.Kind(err) != client.Unreachable:
+		r.signals.remote.Store(nil)
 	}
-	if r.options.dryRun {
-		if r.options.fresh { // otherwise the plan has said it
-			printContainer(r.messages, r.style(r.messages), sub.Spec)
-		}
-		return "", nil
-	}
-	return r.submit(ctx, sub)
-}
-
-func (r *runner) submit(ctx context.Context, sub client.Submission) (id string, err error) {
-	sub.Reuse = !r.options.fresh
-	if ctx.Err() != nil {
-		return "", errInterrupted
-	}
-	// Ignore interrupts here: we must know whether the job exists.
-	sub.Key = rand.Text()
-	if r.session.embedded == nil {
-		r.signals.remote.Store(new(string))
-	}
-	var resp *volleyv1.SubmitJobResponse
-	if err := r.session.retryOnRejoin(context.WithoutCancel(ctx), r.sessionOptions, func() error {
-		// This must be inside retryOnRejoin: OwnJobs.Submit holds back the tasks of other jobs, and
-		// a rejoin waits for those tasks.
-		return r.sessionOptions.ownJobs.Submit(func() (_ string, err error) {
-			resp, err = r.session.Submit(context.WithoutCancel(ctx), sub)
-			return resp.GetJobId(), err
-		})
-	}); err != nil {
-		if client.Kind(err) != client.Unreachable {
-			r.signals.remote.Store(nil)
-		}
-		return "", withSourcePosition(r.file, err)
-	}
-	r.ownJobID = resp.JobId
-	if r.session.embedded == nil {
-		r.signals.remote.Store(&r.ownJobID)
-	}
-	return r.ownJobID, nil
+	return id, err
 }
 
 // followToEnd follows the job to its end. If another command submitted it, neither an interrupt
@@ -334,7 +284,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	}
 	switch {
 	case r.options.keepGoing:
-	case r.file.Spec.GetMultiNode() != nil: // the job ends or retries as a whole
+	case r.job.Spec.GetMultiNode() != nil: // the job ends or retries as a whole
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:
@@ -363,7 +313,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	if err := r.printResult(ctx, job); err != nil {
 		return false, err
 	}
-	if !r.options.from.isFile() && !r.file.Array && !job.MultiNode {
+	if !r.options.from.isFile() && !r.job.Array && !job.MultiNode {
 		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)
@@ -392,42 +342,45 @@ func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, sp
 	return nil
 }
 
-// printPlan says what will run, and why earlier results are not reused.
-func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv1.PlanJobResponse, error) {
-	var p *volleyv1.PlanJobResponse
-	if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() (err error) {
-		p, err = r.session.PlanSubmission(ctx, sub)
-		return err
-	}); err != nil {
-		return nil, withSourcePosition(r.file, err)
+// printPlan says what will run, and why earlier results are not reused. p is nil if everything runs.
+func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) error {
+	l := r.job.Loaded
+	if p == nil {
+		if r.output == nil || l.Size > 1 {
+			fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
+		}
+		if r.options.from.DryRun {
+			printContainer(r.messages, r.style(r.messages), l.Spec)
+		}
+		return nil
 	}
-	if r.options.dryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
-		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)}, render.Field{Name: "watched", Value: watchedObjects(r.file)})
-		if c := sub.Spec.GetContainer(); c != nil {
+	if r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
+		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(l)}, render.Field{Name: "watched", Value: watchedObjects(l)})
+		if c := l.Spec.GetContainer(); c != nil {
 			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
 		}
-		return p, render.One(r.out, r.format, o)
+		return render.One(r.out, r.format, o)
 	}
-	fmt.Fprintln(r.messages, planText(p, r.noun))
-	printPlanHints(r.messages, r.file, p)
-	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, sub.Spec, p.GetPreviousJobId()) {
+	fmt.Fprintln(r.messages, planText(p, progress.Noun(l.Spec)))
+	printPlanHints(r.messages, l, p)
+	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, l.Spec, p.GetPreviousJobId()) {
 		fmt.Fprintf(r.messages, "%s job %s: %s\n", r.style(r.messages).Yellow("warning:"), p.GetPreviousJobId(), why.NeverCommitted)
 	}
 	if p.GetChanged() > 0 {
-		if hint := ignoreHint(r.file, p); hint != "" {
+		if hint := ignoreHint(l, p); hint != "" {
 			fmt.Fprintln(r.messages, hint)
 		}
-		if text := earlierCheckpointHint(ctx, r.session, sub.Spec, p.GetTotal(), ""); text != "" {
+		if text := earlierCheckpointHint(ctx, r.session, l.Spec, p.GetTotal(), ""); text != "" {
 			fmt.Fprintln(r.messages, "what changed "+text)
 		}
 	}
-	if r.options.dryRun {
-		printContainer(r.messages, r.style(r.messages), sub.Spec)
-		printColumns(r.messages, sub.Spec)
+	if r.options.from.DryRun {
+		printContainer(r.messages, r.style(r.messages), l.Spec)
+		printColumns(r.messages, l.Spec)
 		style := r.style(r.messages)
-		return p, errors.Join(printRunReasons(r.messages, style, sub.Spec, p), printFiles(r.messages, style, r.file), printWatched(r.messages, style, r.file, p))
+		return errors.Join(printRunReasons(r.messages, style, l.Spec, p), printFiles(r.messages, style, l), printWatched(r.messages, style, l, p))
 	}
-	return p, nil
+	return nil
 }
 
 // sizeText is the size of a job with this many tasks, in the unit of planText.
@@ -510,10 +463,10 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		how := "run the same command to resume"
 		// With --fresh the same command would run everything again, and without it would reuse
 		// results of older jobs.
-		if r.options.fresh && (job.GetCounts().GetSucceeded() > 0 || r.file.Spec.GetCheckpoint() != nil) {
+		if !r.job.Reuses() && (job.GetCounts().GetSucceeded() > 0 || r.job.Spec.GetCheckpoint() != nil) {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
-		if ranksNeverCommitted(context.Background(), r.session, r.file.Spec, job.Id) {
+		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
 			how = why.NeverCommitted
 		}
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
@@ -538,7 +491,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		}
 		return err
 	}
-	report := buildReport(ctx, r.app, r.session, job, r.file.Spec)
+	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err

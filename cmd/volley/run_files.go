@@ -125,12 +125,7 @@ func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 		fmt.Fprintf(w, "and %d more: -o json lists all\n", more)
 	}
 	if len(l.LeftOut) > 0 {
-		names := l.LeftOut[:min(len(l.LeftOut), 5)]
-		fmt.Fprintf(w, "left out by .gitignore and .volleyignore: %s", render.Clean(strings.Join(names, ", ")))
-		if more := len(l.LeftOut) - len(names); more > 0 {
-			fmt.Fprintf(w, " and %d more", more)
-		}
-		fmt.Fprintln(w, "; to include one, name it in `inputs`")
+		fmt.Fprintf(w, "left out by .gitignore and .volleyignore: %s; to include one, name it in `inputs`\n", firstNames(l.LeftOut))
 	}
 	return nil
 }
@@ -169,28 +164,4 @@ func fileObjects(l *jobfile.Loaded) []any {
 		out = append(out, o)
 	}
 	return out
-}
-
-// warnLargeFiles warns that files too large to send must be at the same path on the nodes.
-func warnLargeFiles(stderr io.Writer, s *session, l *jobfile.Loaded) {
-	if s.embedded != nil || l.Spec.Workdir != "" {
-		return
-	}
-	var largest *volleyv1.Input
-	count := 0
-	for _, in := range l.Spec.Inputs {
-		if in.External != "" && !sharding.IsOutside(in) {
-			if count++; largest == nil || in.Size > largest.Size {
-				largest = in
-			}
-		}
-	}
-	if count == 0 {
-		return
-	}
-	what := fmt.Sprintf("%s (%s) is", render.Clean(largest.Path), render.Bytes(largest.Size))
-	if count > 1 {
-		what = fmt.Sprintf("%s (%s) and %s are", render.Clean(largest.Path), render.Bytes(largest.Size), render.Plural(count-1, "other large file"))
-	}
-	fmt.Fprintf(stderr, "%s too large to send: nodes need %s at the same path, for example on a shared file system\n", what, render.Clean(largest.External))
 }

@@ -9,9 +9,7 @@ import (
 	"io"
 	"iter"
 	"os"
-	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,7 +17,6 @@ import (
 	"github.com/volley-batch/volley/internal/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
-	"github.com/volley-batch/volley/worker/executor"
 )
 
 // session is a connection to a coordinator, or an embedded instance.
@@ -116,20 +113,6 @@ func (s *session) listTasks(ctx context.Context, job string, states ...volleyv1.
 	return resumeTasks(ctx, s, false, func() iter.Seq2[*volleyv1.Child, error] {
 		return s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job, States: states})
 	})
-}
-
-// Submit wraps the client's. With .volley the job records PATH, HOME and the like of this command,
-// because a command in another terminal, with another environment, may run its tasks. A job of AWS Batch
-// gets the worker's, as through the endpoint: only the coordinator knows whether it has an image.
-func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
-	// Protobuf strings must be valid UTF-8.
-	if env := executor.BaseEnv(); s.embedded != nil && sub.Spec.GetAws() == nil && utf8.ValidString(strings.Join(env, " ")) {
-		if sub.Spec.GetContainer() != nil { // an image has its own programs
-			env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "PATH=") })
-		}
-		sub.Spec.BaseEnv = env
-	}
-	return s.Client.Submit(ctx, sub)
 }
 
 // Explain overrides the client's answer when no process runs the directory's tasks: the

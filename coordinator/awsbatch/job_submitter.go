@@ -94,23 +94,24 @@ func (s *jobSubmitter) makeSpec(ctx context.Context, call *Call, r *submitJobReq
 	if err != nil {
 		return nil, err
 	}
-	makeSpec := specOfAWSDefinition
+	translate := overridesOfAWSDefinition
 	if d.GetAwsJson() == "" {
-		makeSpec = specOfNativeDefinition
+		translate = overridesOfNativeDefinition
 	}
-	spec, err := makeSpec(call, d, r)
+	overrides, err := translate(call, d, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := definition.Bind(spec, definition.Merge(d.GetParameters(), r.Parameters)); err != nil {
+	overrides.Parameters, overrides.AsOnAWS = r.Parameters, true
+	spec, err := definition.NewJob(d, *overrides)
+	if err != nil {
 		return nil, clientError("parameters: %v", err)
 	}
-	if d.GetAwsJson() == "" { // after Bind, which must see a job file
+	if d.GetAwsJson() == "" { // after NewJob, which must see a job file
 		spec.Aws = &volleyv1.AwsJob{Json: awsid.JobFileJSON, Region: call.Region}
 	}
 	spec.Aws.ShareIdentifier = r.ShareIdentifier
 	spec.Name, spec.Queue, spec.Tags = r.JobName, queue.GetName(), tagList(r.Tags)
-	definition.SetOrigin(spec, definition.ID(d), spec.GetOrigin().GetParameters())
 	group, err := shareGroup(queue, r.ShareIdentifier)
 	if err != nil {
 		return nil, err
@@ -149,8 +150,8 @@ func findJobQueue(ctx context.Context, call *Call, api *clients, nameOrARN strin
 	return queue, err
 }
 
-// specOfAWSDefinition returns the job of a definition that was registered through the endpoint.
-func specOfAWSDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*volleyv1.JobSpec, error) {
+// overridesOfAWSDefinition translates a request for a definition that was registered through the endpoint.
+func overridesOfAWSDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*definition.Overrides, error) {
 	var defined jobProperties
 	if err := json.Unmarshal([]byte(d.GetAwsJson()), &defined); err != nil {
 		return nil, clientError("Job definition %s cannot be read: %v; register it again", definition.ID(d), err)
@@ -164,7 +165,7 @@ func specOfAWSDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest
 		return nil, err
 	}
 	spec.Aws.Json = string(mustMarshal(p))
-	return spec, nil
+	return &definition.Overrides{Settings: spec}, nil
 }
 
 // makeArray makes the job an array, unless size is nil.

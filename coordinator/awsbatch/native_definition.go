@@ -6,14 +6,16 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/definition"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// specOfNativeDefinition returns the job of a definition that was registered from a job file. It runs as it would
-// after `volley submit --definition`, with its placeholders, files and sweep: see awsid.RunsAsOnAws.
-func specOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*volleyv1.JobSpec, error) {
-	spec := definition.NewSpec(d)
+// overridesOfNativeDefinition translates a request for a definition that was registered from a job file. The job runs as
+// it would after `volley submit --definition`, with its placeholders, files and sweep: see awsid.RunsAsOnAws.
+func overridesOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*definition.Overrides, error) {
+	spec := proto.CloneOf(d.GetSpec())
 	if o := r.NodeOverrides; o != nil && (o.NumNodes != nil || len(o.NodePropertyOverrides) > 0) {
 		return nil, clientError("nodeOverrides cannot be used: job definition %s is from a job file. Use parameters, or register it through this endpoint", definition.ID(d))
 	}
@@ -25,16 +27,14 @@ func specOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequ
 		return nil, err
 	}
 	o := cmp.Or(r.ContainerOverrides, &containerOverrides{})
-	if len(o.Command) > 0 {
-		spec.Command, spec.Run = nil, ""
-		for _, word := range o.Command {
-			spec.Command = append(spec.Command, definition.Escape(word))
-		}
-	}
 	if err := overrideResources(spec, o); err != nil {
 		return nil, err
 	}
-	return spec, overrideEnvironment(call, spec, d, o.Environment)
+	overrides := &definition.Overrides{Settings: spec}
+	for _, word := range o.Command {
+		overrides.Command = append(overrides.Command, definition.Escape(word))
+	}
+	return overrides, overrideEnvironment(call, overrides, d, o.Environment)
 }
 
 // overrideJobSettings applies the overrides that are not about the container.
@@ -80,13 +80,13 @@ func overrideResources(spec *volleyv1.JobSpec, o *containerOverrides) error {
 
 // overrideEnvironment also takes from the overrides what `volley submit` takes from its own environment: the values
 // of the definition's secrets and passed variables. Those that the settings have are left to the coordinator.
-func overrideEnvironment(call *Call, spec *volleyv1.JobSpec, d *volleyv1.Definition, overrides []keyValuePair) error {
-	values := make(map[string]string, len(overrides))
-	for _, e := range overrides {
+func overrideEnvironment(call *Call, o *definition.Overrides, d *volleyv1.Definition, given []keyValuePair) error {
+	values := make(map[string]string, len(given))
+	for _, e := range given {
 		values[e.Name] = e.Value
 	}
 	needed, isSecret := slices.Clone(d.GetPassEnv()), map[string]bool{}
-	for _, s := range spec.GetSecrets() {
+	for _, s := range o.Settings.GetSecrets() {
 		s.Value, isSecret[s.GetName()] = values[s.GetName()]
 		needed = append(needed, s.GetName())
 	}
@@ -95,14 +95,13 @@ func overrideEnvironment(call *Call, spec *volleyv1.JobSpec, d *volleyv1.Definit
 			return clientError("Job definition %s needs a value for the variable %s: add it to containerOverrides.environment, or store it with `volley aws set`", definition.ID(d), name)
 		}
 	}
-	spec.Secrets = slices.DeleteFunc(spec.Secrets, func(s *volleyv1.Secret) bool { return !isSecret[s.GetName()] })
-	var given []*volleyv1.EnvVar
-	for _, e := range overrides {
+	o.Settings.Secrets = slices.DeleteFunc(o.Settings.Secrets, func(s *volleyv1.Secret) bool { return !isSecret[s.GetName()] })
+	for _, e := range given {
 		if !isSecret[e.Name] {
-			given = append(given, &volleyv1.EnvVar{Name: e.Name, Value: definition.Escape(e.Value)})
+			o.Env = append(o.Env, &volleyv1.EnvVar{Name: e.Name, Value: definition.Escape(e.Value)})
 		}
 	}
-	spec.Env = mergeByKey(spec.GetEnv(), given, (*volleyv1.EnvVar).GetName)
+	o.Env = mergeByKey(o.Settings.GetEnv(), o.Env, (*volleyv1.EnvVar).GetName) // variables keep their places
 	return nil
 }
 

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -32,15 +30,6 @@ func List(values map[string]string) []*volleyv1.Label {
 		list = append(list, &volleyv1.Label{Key: key, Value: values[key]})
 	}
 	return list
-}
-
-// NewSpec returns a copy of a definition's spec that names the definition and has its tags. Call Bind on it
-// once its commands are final. Its secrets have no values, its image may have a name only, and it lacks the
-// variables of Definition.pass_env.
-func NewSpec(d *volleyv1.Definition) *volleyv1.JobSpec {
-	spec := proto.CloneOf(d.GetSpec())
-	spec.Origin, spec.Tags = &volleyv1.Origin{Definition: ID(d)}, slices.Clone(d.GetTags())
-	return spec
 }
 
 // SetOrigin notes what a job was made from. With neither, it leaves no field that needs a newer journal.

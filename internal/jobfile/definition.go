@@ -73,7 +73,8 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	if o.Getenv == nil {
 		o.Getenv = os.LookupEnv
 	}
-	spec := definition.NewSpec(d)
+	spec := proto.CloneOf(d.GetSpec())
+	spec.Tags = slices.Clone(d.GetTags())
 	if err := overrideSettings(spec, o.Set); err != nil {
 		return nil, err
 	}
@@ -85,22 +86,14 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 		return nil, err
 	}
 	j := definedJob{spec: spec, o: o}
-	if len(command) > 0 {
-		spec.Command, spec.Run = nil, ""
-		for _, word := range command {
-			spec.Command = append(spec.Command, j.escapeTyped(word))
-		}
-	}
-	values := definition.Merge(d.GetParameters(), given)
-	err = cmp.Or(definition.CheckKnown(spec, d.GetParameters(), given), definition.CheckComplete(spec, values))
-	if err == nil {
-		err = definition.Bind(spec, values)
+	overrides, unsetVariable := j.overrides(command, d.GetPassEnv())
+	overrides.Parameters = given
+	spec, err = definition.NewJob(d, overrides)
+	if j.spec = spec; err == nil {
+		err = cmp.Or(j.resolveImage(ctx), unsetVariable)
 	}
 	if err == nil {
-		err = j.resolveImage(ctx)
-	}
-	if err == nil {
-		err = j.addVariables(ctx, d.GetPassEnv())
+		err = j.fillSecrets(ctx)
 	}
 	spec.HasFormats = sharding.HasFormats(spec)
 	l := &Loaded{Spec: spec, Array: spec.GetSpace() != nil}
@@ -108,7 +101,7 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 		l.Size, err = countTasks(spec)
 	}
 	if err != nil {
-		return nil, cmp.Or[error](ctx.Err(), &Error{[]Diagnostic{{File: "definition " + spec.GetOrigin().GetDefinition(), Message: err.Error()}}})
+		return nil, cmp.Or[error](ctx.Err(), &Error{[]Diagnostic{{File: "definition " + definition.ID(d), Message: err.Error()}}})
 	}
 	for _, in := range spec.GetInputs() {
 		l.Inputs = append(l.Inputs, InputFile{Name: in.GetPath(), External: in.GetExternal() != "", Why: "in the definition"})
@@ -217,34 +210,36 @@ func (j definedJob) resolveImage(ctx context.Context) error {
 	return err
 }
 
-// addVariables takes the values of passEnv and secrets from Options.Env, or else from the environment.
-func (j definedJob) addVariables(ctx context.Context, passEnv []string) (err error) {
-	spec := j.spec
+// overrides takes the values of passEnv from Options.Env, or else from the environment. The error is about the
+// first variable that is not set.
+func (j definedJob) overrides(command, passEnv []string) (o definition.Overrides, err error) {
+	o.Settings = j.spec
+	for _, word := range command {
+		o.Command = append(o.Command, j.escapeTyped(word))
+	}
 	isSet := func(name string) bool {
 		return slices.ContainsFunc(j.o.Env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
-	}
-	dropVariable := func(name string) {
-		spec.Env = slices.DeleteFunc(spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == name })
-		spec.Secrets = slices.DeleteFunc(spec.Secrets, func(s *volleyv1.Secret) bool { return s.GetName() == name })
 	}
 	for _, v := range slices.Concat(slices.DeleteFunc(slices.Clone(passEnv), isSet), j.o.Env) {
 		name, value, given := strings.Cut(v, "=")
 		if value = j.escapeTyped(value); !given {
-			if value, err = j.lookupVariable(name); err != nil {
-				return err
-			}
-			value = j.escapeLiteral(value)
+			literal, unset := j.lookupVariable(name)
+			value, err = j.escapeLiteral(literal), cmp.Or(err, unset)
 		}
-		dropVariable(name)
-		spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: name, Value: value})
+		o.Env = append(o.Env, &volleyv1.EnvVar{Name: name, Value: value})
 	}
 	for _, name := range j.o.Secrets {
-		dropVariable(name)
-		spec.Secrets = append(spec.Secrets, &volleyv1.Secret{Name: name})
+		o.Secrets = append(o.Secrets, &volleyv1.Secret{Name: name})
 	}
-	img := spec.GetContainer().GetImage()
+	return o, err
+}
+
+// fillSecrets takes the values of secrets from this machine.
+func (j definedJob) fillSecrets(ctx context.Context) (err error) {
+	spec, img := j.spec, j.spec.GetContainer().GetImage()
 	if img.GetRepository() == "" { // it was loaded since, so nothing is pulled
-		dropVariable(imagespec.LoginSecret)
+		spec.Env = slices.DeleteFunc(spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == imagespec.LoginSecret })
+		spec.Secrets = slices.DeleteFunc(spec.Secrets, func(s *volleyv1.Secret) bool { return s.GetName() == imagespec.LoginSecret })
 	}
 	for _, s := range spec.GetSecrets() {
 		switch s.GetName() {

@@ -310,7 +310,12 @@ var layers = []layer{
 		reason: "the load driver meets coordinator and worker at their tops and over the wire: what it measures is what users run",
 	},
 	{
-		folder: "cmd", allow: []string{"proto", "sharding", "internal/...", "client", "coordinator/...", "worker/..."},
+		folder: "cmd/internal/submit",
+		allow:  []string{"proto", "sharding", "internal", "internal/jobfile", "internal/embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
+	},
+	{
+		folder: "cmd", allow: []string{"proto", "sharding", "internal/...", "client", "coordinator/...", "worker/...", "cmd/internal/submit"},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},
 	{

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Options say where a job comes from, and how to submit it.
+type Options struct {
+	jobfile.Options
+	// File is the job file, unless there is a Command or a Definition. "-" reads it from Input.
+	File  string
+	Input io.Reader
+	// Command runs as typed, or replaces that of Definition. Empty but not nil, it is the image's own.
+	Command    []string
+	Definition *volleyv1.Definition
+	// Reuse reuses earlier results, unless the job file forbids it. KeepDone does so in any case, and even if the
+	// program has changed. Accept declares for good that the changes do not matter.
+	Reuse, KeepDone, Accept bool
+	// Key is the idempotency key. Default: a new one for each submit.
+	Key string
+}
+
+// Job is a loaded job on its way to a coordinator.
+type Job struct {
+	*jobfile.Loaded
+	// Response is nil until the job is submitted.
+	Response   *volleyv1.SubmitJobResponse
+	options    Options
+	submission client.Submission
+}
+
+// Reuses reports whether results of earlier jobs count for this one.
+func (j *Job) Reuses() bool { return j.submission.Reuse }
+
+// withSourcePosition adds the position in the job file to a coordinator's error about one of its fields.
+func (j *Job) withSourcePosition(err error) error {
+	if e, ok := errors.AsType[*client.Error](err); ok && (e.Kind == client.Invalid || e.Kind == client.NotFound) {
+		if at, ok := j.Locate(e.Msg, ""); ok {
+			return at
+		}
+	}
+	return err
+}
+
+// Loader loads jobs, and asks git only once about each repository. The zero value is ready.
+type Loader struct{ projects provenance.Projects }
+
+// Load reads a job with its files and records, and finds its project. The caller closes the job.
+func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
+	j := &Job{options: o}
+	switch {
+	case o.Definition != nil:
+		j.Loaded, err = jobfile.LoadDefinition(ctx, o.Definition, o.Command, o.Options)
+	case o.Command != nil: // the nodes of a cluster need not have this directory
+		j.Loaded, err = jobfile.LoadCommand(ctx, o.Command, !o.Remote, o.Options)
+	case o.File == "-":
+		j.Loaded, err = jobfile.LoadText(ctx, o.Input, o.Options)
+	default:
+		j.Loaded, err = jobfile.Load(ctx, o.File, o.Options)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if o.Definition == nil && !o.Register {
+		l.projects.StateDir = o.StateDir
+		l.projects.Describe(ctx, j.Spec)
+		j.Spec.Provenance.Accept = o.Accept
+	}
+	// A command is named after its program, and results of `python3 a.py` must not be kept for `python3 b.py`.
+	// The jobs of a definition may be unrelated too.
+	hasOwnName := o.Command == nil && o.Definition == nil || slices.ContainsFunc(o.Set, func(s string) bool { return strings.HasPrefix(s, "name=") })
+	j.submission = client.Submission{
+		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && !j.NoReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
+	}
+	for _, in := range j.Inputs {
+		j.submission.Files = append(j.submission.Files, in.Path)
+	}
+	for _, b := range j.Data.Blobs() {
+		j.submission.Blobs = append(j.submission.Blobs, client.Blob(b))
+	}
+	return j, nil
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"unicode/utf8"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/sandbox"
+)
+
+const (
+	// largeLayerBytes is the size from which storing an image takes noticeable time.
+	largeLayerBytes = 64 << 20
+	// submitsAtOnce is how many jobs are under way at a time, which the client sends in batches. No more jobs
+	// than that are sent one by one, which costs little and keeps their order.
+	submitsAtOnce = 64
+)
+
+// Submitter gives jobs to one coordinator. Only Client is required.
+type Submitter struct {
+	Client *client.Client
+	// Embedded is the .volley behind Client; nil for a cluster.
+	Embedded *embedded.Instance
+	// OwnJobs learns of each job before its tasks start.
+	OwnJobs *embedded.OwnJobs
+	// Retry makes an idempotent call, and may repeat it with a new Client and Embedded when the owner of .volley exits.
+	Retry func(ctx context.Context, call func() error) error
+	// OnLargeLayer is called before a large layer of an image is stored.
+	OnLargeLayer func(image string, bytes int64)
+}
+
+func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
+	if s.Retry == nil {
+		return call()
+	}
+	return s.Retry(ctx, call)
+}
+
+// Prepare fits a job to an older cluster, and stores its image if that is a file or directory. A definition is
+// not fitted, and a dry run stores nothing. The warnings are valid even with an error.
+func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err error) {
+	if !j.options.Register {
+		if warnings, err = s.fitToCluster(ctx, j); err != nil {
+			return warnings, err
+		}
+	}
+	if s.Embedded == nil && j.Spec.GetWorkdir() == "" {
+		warnings = append(warnings, largeFileWarnings(j.Spec)...)
+	}
+	if j.LocalImage == nil || j.options.DryRun {
+		return warnings, nil
+	}
+	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
+}
+
+// fitToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where
+// that is impossible, the refusal or the wait of the job says what to upgrade.
+func (s *Submitter) fitToCluster(ctx context.Context, j *Job) (warnings []string, _ error) {
+	if j.Data == nil && !sharding.NeedsWrittenValues(j.Spec) || s.Embedded != nil && s.Embedded.IsOwner() {
+		return nil, nil
+	}
+	info, err := s.Client.ServerInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	const older = "warning: a coordinator or all workers run an older volley"
+	if j.Spec.GetSlurmEnv() && !info.GetKnowsWrittenValues() {
+		j.Spec.SlurmEnv = false
+		warnings = append(warnings, older+": until their upgrade, the script gets none of Slurm's variables but those in `env`")
+	}
+	if data := j.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsWrittenValues() {
+		data.WrittenNumbers = false
+		warnings = append(warnings, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0; after it, --fresh runs them again")
+	}
+	if j.Data == nil || info.GetKnowsRecords() {
+		return warnings, nil
+	}
+	if err := jobfile.ToManifest(ctx, j.Loaded); ctx.Err() != nil {
+		return warnings, context.Cause(ctx)
+	} else if err != nil {
+		return append(warnings, older+", and this map needs their upgrade: "+render.Clean(err.Error())), nil
+	}
+	j.submission.Blobs = nil
+	return append(warnings, older+": until their upgrade, a map has no rows, its shards fail and run again whole, and workers read the data at this path"), nil
+}
+
+// largeFileWarnings says that files too large to send must be at the same path on the nodes.
+func largeFileWarnings(spec *volleyv1.JobSpec) []string {
+	large := slices.DeleteFunc(slices.Clone(spec.GetInputs()), func(in *volleyv1.Input) bool { return in.External == "" || sharding.IsOutside(in) })
+	if len(large) == 0 {
+		return nil
+	}
+	largest, verb := slices.MaxFunc(large, func(a, b *volleyv1.Input) int { return cmp.Compare(a.Size, b.Size) }), "is"
+	if len(large) > 1 {
+		verb = "and " + render.Plural(len(large)-1, "other large file") + " are"
+	}
+	return []string{fmt.Sprintf("%s (%s) %s too large to send: nodes need %s at the same path, for example on a shared file system",
+		render.Clean(largest.Path), render.Bytes(largest.Size), verb, render.Clean(largest.External))}
+}
+
+func (s *Submitter) storeLocalImage(ctx context.Context, j *Job) error {
+	img, bytes := j.Spec.GetContainer().GetImage(), int64(0)
+	for _, v := range img.GetVariants() {
+		for _, layer := range v.GetLayers() {
+			bytes += layer.GetSize()
+		}
+	}
+	if s.Embedded != nil && s.Embedded.OnlyNode() && bytes > largeLayerBytes {
+		// The job would fail with the same reason, but only after gigabytes were copied.
+		if refusal := sandbox.ProbeImages(s.Embedded.Dir()).GetRefusal(); refusal != "" {
+			return &client.Error{Kind: client.Refused, Msg: "this machine cannot run images: " + refusal}
+		}
+	}
+	return s.StoreLayers(ctx, img, j.LocalImage)
+}
+
+// StoreLayers gives the coordinator the layers of img that it lacks, from local.
+func (s *Submitter) StoreLayers(ctx context.Context, img *volleyv1.Image, local *image.Local) error {
+	return s.Client.StoreImage(ctx, img, func(layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
+		if layer.GetSize() > blob.MaxSize {
+			return nil, fmt.Errorf("a layer has %s, and at most %s can be stored: pull the image from a registry", render.Bytes(layer.GetSize()), render.Bytes(blob.MaxSize))
+		}
+		if layer.GetSize() > largeLayerBytes && s.OnLargeLayer != nil {
+			s.OnLargeLayer(img.GetName(), layer.GetSize())
+		}
+		return local.OpenLayer(layer.GetDigest())
+	})
+}
+
+// Register uploads a job that was loaded with Options.Register, and stores it as a definition.
+func (s *Submitter) Register(ctx context.Context, j *Job) (*volleyv1.Definition, error) {
+	d, err := s.Client.RegisterDefinition(ctx, j.Definition, j.submission.Files, j.submission.Blobs)
+	return d, j.withSourcePosition(err)
+}
+
+// Plan asks which tasks have to run if earlier results are reused, and why.
+func (s *Submitter) Plan(ctx context.Context, j *Job) (plan *volleyv1.PlanJobResponse, err error) {
+	err = s.withRetry(ctx, func() (err error) {
+		plan, err = s.Client.PlanSubmission(ctx, j.submission)
+		return err
+	})
+	return plan, j.withSourcePosition(err)
+}
+
+// SubmitOrJoin submits a job, or finds a running one that does the same work, and returns its id. Before either,
+// onPlan gets the plan, which is nil if the job reuses nothing. An error of onPlan ends the call, and so does a dry
+// run. After onPlan the end of ctx is ignored: the caller must know whether the job exists.
+func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volleyv1.PlanJobResponse) error) (id string, joined bool, err error) {
+	if j.Reuses() && s.Embedded != nil && !j.options.DryRun {
+		// Hold the lock until the submit, so that the same command in another terminal finds
+		// this job. A cluster has no such lock: two simultaneous commands make two jobs.
+		release, err := s.Embedded.LockSubmit(ctx)
+		if err != nil {
+			return "", false, err
+		}
+		defer release()
+	}
+	var plan *volleyv1.PlanJobResponse
+	if j.Reuses() {
+		if plan, err = s.Plan(ctx, j); err != nil {
+			return "", false, err
+		}
+	}
+	if err := onPlan(plan); err != nil || j.options.DryRun {
+		return "", false, err
+	}
+	if plan.GetSameWork() {
+		return plan.GetLiveJobId(), true, nil
+	}
+	err = s.submitOne(context.WithoutCancel(ctx), j)
+	return j.Response.GetJobId(), false, err
+}
+
+// Submit uploads and submits jobs, sets their Response, and begins no more once one is refused.
+func (s *Submitter) Submit(ctx context.Context, jobs ...*Job) error {
+	var calls errgroup.Group
+	calls.SetLimit(submitsAtOnce)
+	if len(jobs) <= submitsAtOnce || s.Retry != nil || slices.ContainsFunc(jobs, refersToEarlierJobs) { // Retry replaces the client
+		calls.SetLimit(1)
+	}
+	var failed atomic.Bool // cancelling the calls under way would leave open whether their jobs exist
+	for _, j := range jobs {
+		calls.Go(func() error {
+			if failed.Load() {
+				return nil
+			}
+			err := s.submitOne(ctx, j)
+			if err != nil && len(jobs) > 1 {
+				failed.Store(true)
+				return fmt.Errorf("%s: %w", render.Clean(j.options.File), err)
+			}
+			return err
+		})
+	}
+	return calls.Wait()
+}
+
+// refersToEarlierJobs reports whether what a job means depends on which jobs were submitted before it.
+func refersToEarlierJobs(j *Job) bool {
+	return j.Reuses() || j.Spec.GetCheckpoint().GetFrom() != "" || slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" })
+}
+
+func (s *Submitter) submitOne(ctx context.Context, j *Job) error {
+	// With .volley the job records PATH, HOME and the like of this process, because another one may run its tasks.
+	// A job of AWS Batch gets the worker's, as through the endpoint: only the coordinator knows whether it has an
+	// image. Protobuf strings must be valid UTF-8.
+	if env := executor.BaseEnv(); s.Embedded != nil && j.Spec.GetAws() == nil && utf8.ValidString(strings.Join(env, " ")) {
+		hasOwnPrograms := j.Spec.GetContainer() != nil
+		j.Spec.BaseEnv = slices.DeleteFunc(env, func(v string) bool { return hasOwnPrograms && strings.HasPrefix(v, "PATH=") })
+	}
+	submission := j.submission
+	submission.Key = cmp.Or(submission.Key, rand.Text())
+	send := func() (_ string, err error) {
+		j.Response, err = s.Client.Submit(ctx, submission)
+		return j.Response.GetJobId(), err
+	}
+	return j.withSourcePosition(s.withRetry(ctx, func() error {
+		if s.OwnJobs != nil { // it holds back the tasks of other jobs, which Retry waits for, so it must be inside
+			return s.OwnJobs.Submit(send)
+		}
+		_, err := send()
+		return err
+	}))
+}
