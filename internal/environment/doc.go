@@ -11,7 +11,8 @@
 // .pth files and setuptools' finders.
 //
 // A job's identity uses Summary.Identity, not the archive's digest, because
-// compiled files and times change with use.
+// compiled files and times change with use. A moved environment also has
+// an [IdentityBeforeMove], by which it is compared with earlier jobs.
 //
 // Sum caches its result in the user's cache directory, keyed by the names,
 // sizes, times and inodes of all files, so that the next call reads no

@@ -75,13 +75,15 @@ type Listing struct {
 	// Fingerprint changes whenever a file other than bytecode does, unless its
 	// times are set back.
 	Fingerprint [sha256.Size]byte
-	newest      time.Time
-	entries     []entry
+	// dir is where the files are.
+	dir     string
+	newest  time.Time
+	entries []entry
 }
 
 // List lists all files of an environment without reading them.
 func List(ctx context.Context, dir string) (*Listing, error) {
-	l := &Listing{}
+	l := &Listing{dir: dir}
 	mark := sha256.New()
 	var buf []byte
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
@@ -130,15 +132,15 @@ func List(ctx context.Context, dir string) (*Listing, error) {
 }
 
 // pack writes the archive to w and, if identity is not nil, the input of
-// Summary.Identity to it.
+// Summary.Identity to it. root and dir are the paths that are rewritten in the files.
 func (l *Listing) pack(ctx context.Context, root, dir string, w io.Writer, identity hash.Hash) error {
 	t := tar.NewWriter(w)
 	for _, e := range l.entries {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := addToArchive(t, root, dir, e, identity); err != nil {
-			return fmt.Errorf("pack %s: %w", filepath.Join(dir, e.rel), err)
+		if err := l.addToArchive(t, root, dir, e, identity); err != nil {
+			return fmt.Errorf("pack %s: %w", filepath.Join(l.dir, e.rel), err)
 		}
 	}
 	return t.Close()

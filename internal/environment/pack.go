@@ -30,10 +30,10 @@ func Pack(ctx context.Context, root, dir string, w io.Writer) error {
 	return l.pack(ctx, root, dir, w, nil)
 }
 
-func addToArchive(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
+func (l *Listing) addToArchive(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
 	// Whole seconds, which Python compares with those recorded in the bytecode.
 	h := &tar.Header{Name: filepath.ToSlash(e.rel), Mode: int64(e.info.Mode().Perm()), ModTime: e.info.ModTime().Truncate(time.Second)}
-	path := filepath.Join(dir, e.rel)
+	path := filepath.Join(l.dir, e.rel)
 	counts := identity != nil && !isBytecode(e.rel)
 	note := func(kind, value string) {
 		if counts {

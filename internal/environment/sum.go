@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Summary describes an environment in a job's spec.
@@ -44,7 +45,11 @@ const packVersion = 1
 // Sum computes the summary of the environment in dir, or reads it from the
 // directory cache, which need not exist. An empty cache disables caching.
 func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, error) {
-	place := sha256.Sum256([]byte(root + "\x00" + dir))
+	key := root + "\x00" + dir
+	if dir != l.dir {
+		key += "\x00" + l.dir
+	}
+	place := sha256.Sum256([]byte(key))
 	file := filepath.Join(cache, hex.EncodeToString(place[:8])+".json")
 	if cache != "" {
 		var r cacheEntry
@@ -65,6 +70,27 @@ func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, er
 		}
 	}
 	return s, nil
+}
+
+// originLine matches where the activate script of venv, virtualenv or uv names its environment.
+var originLine = lazyregexp.New(`(?m)^\s*(?:export )?VIRTUAL_ENV=['"]?(/[^\n]*?)['"]?$`)
+
+// IdentityBeforeMove returns the Summary.Identity that a virtual environment has where it was made, or nil if
+// it is still there. Its files go on naming that place, so only there does Sum rewrite them.
+func IdentityBeforeMove(ctx context.Context, root, cache string, l *Listing) ([]byte, error) {
+	line := originLine.FindStringSubmatch(readSmall(filepath.Join(l.dir, "bin", "activate")))
+	if line == nil || line[1] == l.dir {
+		return nil, nil
+	}
+	toRoot, err := filepath.Rel(l.dir, root)
+	if err != nil {
+		return nil, err
+	}
+	s, err := Sum(ctx, filepath.Join(line[1], toRoot), line[1], cache, l)
+	if err != nil {
+		return nil, err
+	}
+	return s.Identity, nil
 }
 
 type countingWriter struct {

@@ -105,6 +105,9 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 		if err != nil {
 			return nil, err
 		}
+		if it.identityBeforeMove, err = environment.IdentityBeforeMove(ctx, d.dir, d.o.CacheDir, it.listing); err != nil {
+			return nil, err
+		}
 		if d.inPlace {
 			in.Directory, in.External, in.Digest, in.Size = true, it.abs, s.Identity, s.Size
 			return in, nil

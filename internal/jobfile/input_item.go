@@ -40,6 +40,8 @@ type inputItem struct {
 	// although their tasks read it.
 	opened  bool
 	listing *environment.Listing
+	// identityBeforeMove is set for an environment that was made elsewhere.
+	identityBeforeMove []byte
 	// identity replaces the content in the job's identity, if set.
 	identity []byte
 	// isOutput reports whether tasks write a file of an externalDirectory; nil: they write none.

@@ -200,8 +200,14 @@ func (w *pathWatcher) newWatchedPath(abs, name string, state provenance.State) *
 	return watched
 }
 
-// watchInput records the times of an input that tasks use in place, or that the job may have made.
+// watchInput records the times of an input that tasks use in place, or that the job may have made, and what
+// a moved environment was before.
 func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
+	if it.identityBeforeMove != nil {
+		moved := &volleyv1.WatchedPath{Path: sharding.InputName(it.input), Digest: it.identityBeforeMove, AlwaysInput: true, Copied: it.input.GetArchive()}
+		w.out.Watched = append(w.out.Watched, moved)
+		return
+	}
 	isFolder := it.kind == externalDirectory || it.kind == watchedDirectory && it.incidental
 	if !isFolder && (it.input.GetDirectory() || it.input.GetArchive()) {
 		return

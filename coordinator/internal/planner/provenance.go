@@ -192,9 +192,10 @@ func jobsOfProject(now *comparison, jobs []*earlierJob) []*earlierJob {
 	if len(now.Spec.GetProvenance().GetProject()) == 0 {
 		return jobs
 	}
+	programs := []sharding.ID{now.program, reuse.IdentityBeforeMove(now.Spec)}
 	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool {
 		isKnown := len(j.Spec.GetProvenance().GetProject()) > 0
-		return !provenance.SameProject(j.Spec, now.Spec) && (isKnown || sharding.JobIdentity(j.Spec) != now.program)
+		return !provenance.SameProject(j.Spec, now.Spec) && (isKnown || !slices.Contains(programs, sharding.JobIdentity(j.Spec)))
 	})
 	if len(own) == 0 && now.Spec.GetProvenance().GetAccept() {
 		return jobs[:1]

@@ -185,7 +185,8 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 	path := is.GetPath()
 	was := j.recordedPaths()[path]
 	if is.GetChangedAt() == 0 { // an input without times, or no file
-		return bytes.Equal(was.GetDigest(), is.GetDigest()) && (was != nil || len(is.GetDigest()) == 0)
+		// A moved environment is recorded as it was before the move, but not by clients without provenance.
+		return bytes.Equal(was.GetDigest(), is.GetDigest()) && (was != nil || len(is.GetDigest()) == 0) || j.hasSameInput(c.now, path)
 	}
 	isFolder := is.FileSize == nil
 	lacksRecord := was == nil && !c.now.hasInput(path) && (!j.recordsLike(c.now) || is.GetAlwaysInput()) ||

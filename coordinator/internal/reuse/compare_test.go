@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Times in these tests are seconds.
@@ -160,5 +161,23 @@ func TestAcceptHoldsForLaterJobs(t *testing.T) {
 	later := version(ran(0, 500), "c")
 	if ids := JobsToAccept(earlier, Compare(later, earlier), func(*Job) bool { return false }); ids != nil {
 		t.Errorf("accepted %v although nothing has changed", ids)
+	}
+}
+
+func TestMovedEnvironment(t *testing.T) {
+	t.Parallel()
+	with := func(j *Job, identity string) *Job {
+		j.Spec.Inputs = []*volleyv1.Input{{Path: ".venv", Archive: true, Identity: []byte(identity)}}
+		return j
+	}
+	now := with(ran(0, 400, &path{Path: ".venv", Digest: []byte("before"), AlwaysInput: true}), "after")
+	earlier := []*Job{with(ran(3, 300), "before"), with(unrecorded(ran(2, 200)), "after"), with(ran(1, 100), "other")}
+	if IdentityBeforeMove(now.Spec) != sharding.JobIdentity(earlier[0].Spec) {
+		t.Error("the job does not have the identity from before the move")
+	}
+	for i, v := range Compare(now, earlier) {
+		if want := i < 2; v.Same != want {
+			t.Errorf("job %d: the same is %t, want %t: %q", earlier[i].ID, v.Same, want, v.Changes)
+		}
 	}
 }

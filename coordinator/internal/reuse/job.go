@@ -36,7 +36,7 @@ type Job struct {
 
 	// recordedPaths sets these.
 	paths  map[string]*volleyv1.WatchedPath
-	inputs map[string]bool
+	inputs map[string]*volleyv1.Input
 }
 
 // Dependency is a job, or a task of it, on whose results another depends.
@@ -151,11 +151,11 @@ func (j *Job) recordedPaths() map[string]*volleyv1.WatchedPath {
 	if j.paths != nil {
 		return j.paths
 	}
-	j.paths, j.inputs = map[string]*volleyv1.WatchedPath{}, map[string]bool{}
+	j.paths, j.inputs = map[string]*volleyv1.WatchedPath{}, map[string]*volleyv1.Input{}
 	for _, in := range j.Spec.GetInputs() {
 		if !sharding.IsEmptyDir(in) {
 			name := sharding.InputName(in)
-			j.inputs[name] = true
+			j.inputs[name] = in
 			j.paths[name] = &volleyv1.WatchedPath{Path: name, Digest: sharding.InputIdentity(in), AlwaysInput: true, Copied: in.GetExternal() == ""}
 		}
 	}
@@ -166,7 +166,14 @@ func (j *Job) recordedPaths() map[string]*volleyv1.WatchedPath {
 }
 
 // hasInput reports whether a path is among JobSpec.inputs.
-func (j *Job) hasInput(path string) bool { return j.recordedPaths()[path] != nil && j.inputs[path] }
+func (j *Job) hasInput(path string) bool {
+	return j.recordedPaths()[path] != nil && j.inputs[path] != nil
+}
+
+// hasSameInput reports whether a path is among the inputs of both jobs, with one identity.
+func (j *Job) hasSameInput(now *Job, path string) bool {
+	return j.hasInput(path) && now.hasInput(path) && bytes.Equal(sharding.InputIdentity(j.inputs[path]), sharding.InputIdentity(now.inputs[path]))
+}
 
 // recordsLike reports whether the job's client has looked at the same paths in the same way as now's has,
 // so that their records can be compared.
@@ -209,13 +216,31 @@ func (j *Job) pairsTasks() bool {
 
 // commandIdentity is sharding.JobIdentity without the inputs, with the workdir as it is called in the job now.
 func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
-	rest := &volleyv1.JobSpec{} // a shallow copy: the space may have megabytes
-	spec.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		rest.ProtoReflect().Set(field, value)
-		return true
-	})
+	rest := shallowCopy(spec)
 	rest.Inputs, rest.Workdir = nil, WorkdirAfterMove(spec, now)
 	return sharding.JobIdentity(rest)
+}
+
+// shallowCopy shares the fields of spec: the space may have megabytes.
+func shallowCopy(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	out := &volleyv1.JobSpec{}
+	spec.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		out.ProtoReflect().Set(field, value)
+		return true
+	})
+	return out
+}
+
+// IdentityBeforeMove returns the sharding.JobIdentity that a job has where its environments were made.
+func IdentityBeforeMove(spec *volleyv1.JobSpec) sharding.ID {
+	paths, before := (&Job{Spec: spec}).recordedPaths(), shallowCopy(spec)
+	before.Inputs = slices.Clone(spec.GetInputs())
+	for i, in := range before.Inputs {
+		if in.GetArchive() {
+			before.Inputs[i] = &volleyv1.Input{Path: in.GetPath(), Identity: paths[sharding.InputName(in)].GetDigest()}
+		}
+	}
+	return sharding.JobIdentity(before)
 }
 
 // WorkdirAfterMove returns where the workdir of an earlier job is now, if it has moved with the project.
