@@ -23,7 +23,7 @@ linters:
     - unused
   settings:
     depguard:
-      # The layers of our own packages are held by internal/treetest, which
+      # The layers of our own packages are held by test/treetest, which
       # also sees what a package reaches through others. Here: what nobody
       # imports, with what to take instead.
       rules:
@@ -39,7 +39,7 @@ linters:
             - {pkg: log$, desc: "log/slog, passed in"}
             - {pkg: github.com/stretchr/testify, desc: "go-cmp: one style of assertion"}
         tests:
-          files: [$all, "!$test", "!**/*test/*.go", "!**/*fake/*.go", "!**/internal/history/*.go"]
+          files: [$all, "!$test", "!**/*test/*.go", "!**/*fake/*.go", "!**/internal/testing/history/*.go"]
           deny:
             - {pkg: testing, desc: "tests only"}
             - {pkg: github.com/google/go-cmp, desc: "tests only"}
@@ -75,7 +75,7 @@ linters:
       require-specific: true
     revive:
       # The default rules without: exported and package-comments (most of their
-      # reports repeat the name; internal/treetest wants package docs),
+      # reports repeat the name; test/treetest wants package docs),
       # unused-parameter (interfaces), redefines-builtin-id (min, max, cap are
       # good names for fields of a range), time-naming (backoffMin is the least
       # backoff and no number of minutes).
@@ -113,7 +113,7 @@ linters:
     staticcheck:
       checks:
         - all
-        # Names and comments of packages: internal/treetest.
+        # Names and comments of packages: test/treetest.
         - -ST1000
         # Comment form of exported names: a comment may begin with an article.
         - -ST1020

@@ -97,16 +97,17 @@ deps: ## Install system packages that the tests need
 # detector and NVML need cgo. All else is built without it, tests and linter alike, so that it is compiled once.
 #
 # These start the program, which is built without the race detector, and mostly wait for it.
-PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./internal/compat ./bench/...
+PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./test/nemesis/survive ./test/compat $(addprefix ./bench/,. bare checkpoints gpu peers)
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
-SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
+SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./examples/digits ./examples/images \
 	$(addprefix ./coordinator/,internal/jobresults internal/planner internal/reuse state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,awsstack clock cloudformation doctor export idempotency image/imagespec jobfile project provenance ratespec rows table render results robots spacing systemd text usage)
+	$(addprefix ./internal/,aws/awsstack aws/cloudformation cluster/idempotency data/export data/results data/rows data/table image/imagespec job/jobfile job/project job/provenance sys/clock sys/systemd sys/usage text text/render) \
+	./cmd/internal/doctor ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
 
 # All others, the longest first so that none of them runs alone at the end.
-CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
+CONCURRENT_TESTS = ./coordinator ./worker ./test/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
 	$$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SERIAL_TESTS))")
 
 # Tests of concurrent packages that count allocations, or repeat with much data what others do
@@ -163,7 +164,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
 .PHONY: test-long
 test-long: test-programs ## Run the tests that make test keeps short with all their seeds and at full size
-	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000 -reuse-seeds 20
+	$(LONG_TEST) ./test/e2e -args -full -many-tasks 10000 -reuse-seeds 20
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
@@ -172,8 +173,8 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./coordinator/scheduler -run TestPoolsKeepTheirRules -args -pool-seeds 1000
 	$(LONG_TEST) ./coordinator/awsbatch -run TestStackGoesOnAfterAnyFailure -args -stack-stride 1
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
-	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full
-	$(LONG_TEST) ./internal/nemesis -run 'TestNemesis$$'
+	$(LONG_TEST) ./internal/data/objstore ./internal/data/objstore/s3store -args -objstore.full
+	$(LONG_TEST) ./test/nemesis -run 'TestNemesis$$'
 
 .PHONY: flaky
 flaky: ## List the tests that failed and ran again in the last make test
@@ -209,7 +210,7 @@ recording: build examples ## Record the README's run again, as docs/recording/sw
 .PHONY: aws-pipelines
 aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
 	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/with-$$p/requirements.txt); done
-	CGO_ENABLED=0 $(GO) test -vet=off ./internal/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go and protobuf
@@ -237,7 +238,7 @@ generate-check: generate ## Fail when committed generated code is stale
 
 .PHONY: compat-check
 compat-check: $(BUF) ## Fail when the protobuf files break those of a release
-	@set -e; for image in internal/compat/testdata/*/proto.binpb.gz; do \
+	@set -e; for image in test/compat/testdata/*/proto.binpb.gz; do \
 		echo "$$image"; $(BUF) breaking --against "$$image"; \
 	done
 
@@ -323,17 +324,17 @@ bench-gpu: ## Measure a real NVIDIA GPU: figures, attribution, packing; status 3
 .PHONY: nemesis
 nemesis: ## Faults on a cluster in network namespaces (NEMESIS='-seed 7 -duration 1m -tasks 10000')
 	@mkdir -p .nemesis
-	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./internal/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/everything.json $(NEMESIS)
-	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./internal/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/coordinators.json $(NEMESIS) -mode coordinators
+	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/everything.json $(NEMESIS)
+	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/coordinators.json $(NEMESIS) -mode coordinators
 
 .PHONY: nemesis-limits
 nemesis-limits: ## Limits of a cluster while leaders and workers die (NEMESIS='-duration 20m -amount 60000')
 	@mkdir -p .nemesis
-	$(GO) test -count=1 -timeout 60m -v -run '^TestLimitsKept$$' ./internal/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/limits.json $(NEMESIS)
+	$(GO) test -count=1 -timeout 60m -v -run '^TestLimitsKept$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/limits.json $(NEMESIS)
 
 .PHONY: nemesis-checkpoints
 nemesis-checkpoints: ## Machines that go, crashes at every point, no store (NEMESIS='-notices 1000 -points 2000 -away 10m')
-	$(GO) test -count=1 -timeout 120m -v -run '^TestSurvive$$' ./internal/nemesis/survive -args -notices 200 -points 400 -away 1m -guard 90s $(NEMESIS)
+	$(GO) test -count=1 -timeout 120m -v -run '^TestSurvive$$' ./test/nemesis/survive -args -notices 200 -points 400 -away 1m -guard 90s $(NEMESIS)
 
 # The upgrade from a release is tested too if its volley and volley-worker.service are in .bench/systemd-vm/release.
 .PHONY: systemd-vm
@@ -345,14 +346,14 @@ systemd-vm: ## Kill the worker under systemd and cgroup v2, in QEMU (Debian, roo
 
 .PHONY: project-sklearn
 project-sklearn: ## Run a project with scikit-learn by hand, with volley run, and on workers that never saw it
-	$(GO) test ./internal/e2e -run 'TestProject$$' -count 1 -v -packages 'scikit-learn==1.7.2'
+	$(GO) test ./test/e2e -run 'TestProject$$' -count 1 -v -packages 'scikit-learn==1.7.2'
 
 # Debian's Open MPI, which `make test` uses, is version 4.
 OPENMPI5 := $(CURDIR)/.bin/openmpi-5.0.11
 
 .PHONY: openmpi5
 openmpi5: $(OPENMPI5)/installed ## Run the MPI test with Open MPI 5 of conda-forge (Linux; needs micromamba)
-	CGO_ENABLED=0 $(GO) test -vet=off ./internal/e2e -run '^TestMPI$$' -count 1 -v -mpi '$(OPENMPI5)'
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestMPI$$' -count 1 -v -mpi '$(OPENMPI5)'
 
 $(OPENMPI5)/installed:
 	@command -v micromamba >/dev/null || { echo 'micromamba is missing: see https://mamba.readthedocs.io'; exit 1; }

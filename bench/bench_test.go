@@ -20,9 +20,9 @@ import (
 
 	"github.com/volley-batch/volley/bench/bare"
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/ballast"
-	"github.com/volley-batch/volley/internal/buildtest"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/sys/ballast"
+	"github.com/volley-batch/volley/internal/testing/buildtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )

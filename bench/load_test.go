@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/load"
+	"github.com/volley-batch/volley/bench/load"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 )
 
 // loaded runs a load against a coordinator in this process, so that

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

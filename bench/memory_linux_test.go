@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/benchtest"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 )
 
 // resultTasks is small so that all benchmarks once do not take long. `-result-tasks 10000`

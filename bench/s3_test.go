@@ -17,10 +17,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/buildtest"
-	"github.com/volley-batch/volley/internal/objstore/s3test"
-	"github.com/volley-batch/volley/internal/turntest"
+	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
+	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/test/turntest"
 )
 
 var (

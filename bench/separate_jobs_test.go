@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/turntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/test/turntest"
 )
 
 var separateJobs = flag.Uint64("separate-jobs", 20_000, "how many jobs BenchmarkSeparateJobs runs in each way, at least 100")

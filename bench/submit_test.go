@@ -16,10 +16,10 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/pki"
-	"github.com/volley-batch/volley/internal/usage"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

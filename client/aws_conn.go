@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 )
 
 // awsConn is the connection of [Aws.Conn].

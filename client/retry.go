@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/idempotency"
+	"github.com/volley-batch/volley/internal/cluster/idempotency"
 )
 
 // waitNoticeDelay is how long a call waits before Options.Waiting is called.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/wire"
+	"github.com/volley-batch/volley/internal/cluster/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/pki"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

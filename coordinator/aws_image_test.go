@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagetest"
-	"github.com/volley-batch/volley/internal/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

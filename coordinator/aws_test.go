@@ -26,9 +26,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -20,10 +20,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/pki"
-	"github.com/volley-batch/volley/internal/secret"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/cluster/secret"
 )
 
 // Config configures a Server. DataDir is required. Without TLS, a Listen

@@ -30,10 +30,10 @@
 // network input has a fuzz target: the first line without TLS (FuzzKnock), TLS and
 // HTTP/2 (FuzzPort, against a running server), messages of calls and sessions
 // (FuzzCall, FuzzSession); in package auth forwarded callers and join requests
-// (FuzzHandedOn, FuzzJoin); in internal/pki identities, tokens and certificates
+// (FuzzHandedOn, FuzzJoin); in internal/cluster/pki identities, tokens and certificates
 // (FuzzParseURI, FuzzParseToken, FuzzParseRequest, FuzzDecode); in package journal
 // the hello, records and backups (FuzzReadHello, FuzzDecodeLog, FuzzVerifyBackup);
-// in internal/gossip packets, streams and member metadata (FuzzSniffer, FuzzMeta,
+// in internal/cluster/gossip packets, streams and member metadata (FuzzSniffer, FuzzMeta,
 // FuzzMessage). Their seeds run with every test, and TestHostileBytes and
 // TestHostileCalls send seeded noise. `make fuzz` fuzzes further, and
 // VOLLEY_HOSTILE_ROUNDS=100 makes the tests send more.

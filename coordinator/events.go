@@ -9,7 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // snapshotPoll is how often saveEventsLoop looks for a new snapshot.

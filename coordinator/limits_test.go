@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/volley-batch/volley/internal/arrivals"
+	"github.com/volley-batch/volley/internal/testing/arrivals"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	permits "github.com/volley-batch/volley/worker/limit"
 )

@@ -21,10 +21,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/dataset"
-	"github.com/volley-batch/volley/internal/porttest"
-	"github.com/volley-batch/volley/internal/rows"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/testing/porttest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/usage"
+	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

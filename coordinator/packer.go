@@ -10,7 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // outputPacker moves the outputs of tasks from the state, which is in memory,

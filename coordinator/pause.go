@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // pauseDetector notices that this process did not run for a while: it was

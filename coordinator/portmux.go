@@ -21,8 +21,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // portMux serves gRPC and Raft on one port. It is the transport credentials of the gRPC

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 )
 
 // TestEnlist: coordinators whose certificates nobody was asked for, and the first

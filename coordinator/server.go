@@ -33,11 +33,11 @@ import (
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/scrape"
-	"github.com/volley-batch/volley/internal/secret"
-	"github.com/volley-batch/volley/internal/usage"
-	"github.com/volley-batch/volley/internal/wire"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/scrape"
+	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

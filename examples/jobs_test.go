@@ -21,8 +21,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/volley-batch/volley/internal/buildtest"
-	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/testing/buildtest"
 )
 
 // job is what these tests need of a job file.

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/volley-batch/volley/internal/wire"
+	"github.com/volley-batch/volley/internal/cluster/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/core"

@@ -16,9 +16,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/executor"
@@ -226,7 +226,7 @@ type Gossip struct {
 	// Cluster is the id of the cluster. Required.
 	Cluster string
 	// Bind is the UDP and TCP address to listen on, Advertise the one that others are given. With AnyPort,
-	// a free port is used if that of Bind is taken. See internal/gossip.Config.
+	// a free port is used if that of Bind is taken. See internal/cluster/gossip.Config.
 	Bind, Advertise netip.AddrPort
 	AnyPort         bool
 	// Seeds are addresses of any members. Those from the coordinator and from the last run are added.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
-	"github.com/volley-batch/volley/internal/dirlock"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/output"

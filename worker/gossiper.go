@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/volley-batch/volley/internal/gossip"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/devices"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/gossip"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

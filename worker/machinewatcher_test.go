@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/imdsfake"
+	"github.com/volley-batch/volley/internal/testing/imdsfake"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/spot"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/volley-batch/volley/internal/scrape"
+	"github.com/volley-batch/volley/internal/cluster/scrape"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/wire"
+	"github.com/volley-batch/volley/internal/cluster/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/executor"

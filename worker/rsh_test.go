@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/pki"
-	"github.com/volley-batch/volley/internal/rsh"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/worker/multinode"
 )
 

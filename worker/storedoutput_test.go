@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/objstoretest"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/objstoretest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/output"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/volley-batch/volley/internal/dirlock/dirlocktest"
+	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
 	"github.com/volley-batch/volley/worker/output"
 )
 

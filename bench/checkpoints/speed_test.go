@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/objstore/s3test"
+	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 )
 
 // What is measured; the defaults are a test that this program works.

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/objstore/s3test"
+	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // asTask makes the test's program compute: as many steps as the next argument says.

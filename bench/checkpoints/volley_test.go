@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/s3store"
-	"github.com/volley-batch/volley/internal/objstore/s3test"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
+	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 

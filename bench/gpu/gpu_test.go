@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/volley-batch/volley/internal/buildtest"
+	"github.com/volley-batch/volley/internal/testing/buildtest"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/arrivals"
+	"github.com/volley-batch/volley/internal/testing/arrivals"
 )
 
 func main() {

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	filesystem "github.com/volley-batch/volley/internal/usage"
+	filesystem "github.com/volley-batch/volley/internal/sys/usage"
 )
 
 // turnLimit is how long one contestant may take for all its rows.

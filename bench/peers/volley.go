@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

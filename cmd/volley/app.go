@@ -21,11 +21,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/dirlock"
-	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // app is what all commands share: the streams, the global flags, and the connection to a

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 func newAuditCommand(a *app) *cobra.Command {

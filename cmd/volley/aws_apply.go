@@ -19,10 +19,10 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/awsstack"
-	"github.com/volley-batch/volley/internal/cloudformation"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/aws/awsstack"
+	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // awsApplyOptions are the flags of volley aws apply.

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/lazyregexp"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // awsEnvOptions say how the variables for AWS clients are printed.

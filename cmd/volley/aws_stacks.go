@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/awsstack"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/aws/awsstack"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 func newAwsStacksCommand(a *app) *cobra.Command {

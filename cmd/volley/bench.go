@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/internal/load"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/bench/load"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // benchFlags are the flags of one benchmark.

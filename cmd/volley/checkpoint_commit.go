@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/taskclient"
+	"github.com/volley-batch/volley/cmd/internal/taskclient"
 )
 
 func newCheckpointCommitCommand(a *app) *cobra.Command {

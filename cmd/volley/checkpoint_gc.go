@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/output"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/awspolicy"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/aws/awspolicy"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -20,9 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/dirlock/dirlocktest"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
 )

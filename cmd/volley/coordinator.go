@@ -18,10 +18,10 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/dirlock"
-	"github.com/volley-batch/volley/internal/gossip"
-	"github.com/volley-batch/volley/internal/systemd"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 )
 
 // defaultListen is the default address of the API.

@@ -17,7 +17,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 )
 
 func newCoordinatorSnapshotCommand(a *app) *cobra.Command {

@@ -18,11 +18,11 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
-	"github.com/volley-batch/volley/internal/atomicfile"
-	"github.com/volley-batch/volley/internal/audit"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/gossip"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/audit"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // Entries in the data directory of a cluster's coordinator, beside the journal.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

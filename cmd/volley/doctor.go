@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/doctor"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/cmd/internal/doctor"
+	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 

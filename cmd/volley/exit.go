@@ -11,7 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
 )
 
 // The exit statuses of every command.

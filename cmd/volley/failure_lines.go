@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/progress"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/progress"
-	"github.com/volley-batch/volley/internal/render"
-	"github.com/volley-batch/volley/internal/results"
-	"github.com/volley-batch/volley/internal/tasklog"
-	"github.com/volley-batch/volley/internal/why"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
 )

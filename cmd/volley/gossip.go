@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/gossip"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
 )
 
 // gossipOff turns gossip off.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/sharding"
 )
 

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
-	"github.com/volley-batch/volley/internal/progress"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -100,7 +100,7 @@ func newImageLsCommand(a *app) *cobra.Command {
 }
 
 func printImages(a *app, format render.Format, all *volleyv1.ListImagesResponse) error {
-	names := render.ImageNames(all)
+	names := imageNames(all)
 	switch format {
 	case render.FormatJSON, render.FormatYAML:
 		return render.One(a.out, format, render.Message(all))
@@ -113,7 +113,7 @@ func printImages(a *app, format render.Format, all *volleyv1.ListImagesResponse)
 	if len(names) == 0 {
 		defer fmt.Fprintln(a.err, "no images")
 	}
-	return render.WriteImages(a.out, render.Table{Style: a.outStyle(), MaxWidth: a.width(a.out)}, all, format == render.FormatWide, time.Now())
+	return writeImages(a.out, render.Table{Style: a.outStyle(), MaxWidth: a.width(a.out)}, all, format == render.FormatWide, time.Now())
 }
 
 // isSameImageName reports whether two names are spellings of one, as python and docker.io/library/python:latest.
@@ -299,7 +299,7 @@ func removeImage(ctx context.Context, out io.Writer, nodes imageNodes, text stri
 	if loaded := image.FindLoaded(all.GetLoaded(), text); loaded != nil {
 		text = loaded.GetName()
 	}
-	names := slices.DeleteFunc(render.ImageNames(all), func(name string) bool { return !isSameImageName(name, text) })
+	names := slices.DeleteFunc(imageNames(all), func(name string) bool { return !isSameImageName(name, text) })
 	if len(names) == 0 {
 		names = []string{text} // a digest, or the coordinator has the error
 	}
@@ -346,7 +346,7 @@ func awaitImageRemoved(ctx context.Context, nodes imageNodes, selected imagespec
 
 func offerImages(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
 	all, err := listImages(ctx, s)
-	return slices.DeleteFunc(render.ImageNames(all), func(name string) bool {
+	return slices.DeleteFunc(imageNames(all), func(name string) bool {
 		return !strings.HasPrefix(name, prefix) || slices.Contains(args, name)
 	}), err
 }

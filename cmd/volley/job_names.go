@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/render"
-	"github.com/volley-batch/volley/internal/why"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

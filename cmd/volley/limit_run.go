@@ -20,7 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/internal/taskclient"
+	"github.com/volley-batch/volley/cmd/internal/taskclient"
 	"github.com/volley-batch/volley/worker/limit"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // TestLimitRunKillsAll: what the command has started ends with the slot too. It holds the

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/internal/ratespec"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/cmd/internal/ratespec"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

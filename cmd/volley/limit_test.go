@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/volley-batch/volley/internal/ratespec"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/cmd/internal/ratespec"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/lazyregexp"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

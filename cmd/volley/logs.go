@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/tasklog"
+	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

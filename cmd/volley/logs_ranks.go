@@ -6,7 +6,7 @@ import (
 	"context"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/tasklog"
+	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"runtime"
 
-	_ "github.com/volley-batch/volley/internal/firstgc" // short commands end before they collect garbage
+	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	tasks "github.com/volley-batch/volley/worker/runner"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/dataset"
-	"github.com/volley-batch/volley/internal/export"
-	"github.com/volley-batch/volley/internal/outfile"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/cmd/internal/outfile"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/volley-batch/volley/internal/rsh"
+	"github.com/volley-batch/volley/internal/cluster/rsh"
 )
 
 // rshName is the first argument of the ssh replacement. It bypasses cobra: it takes ssh's

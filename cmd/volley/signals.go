@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/render"
-	"github.com/volley-batch/volley/internal/systemd"
+	"github.com/volley-batch/volley/internal/sys/systemd"
+	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/volley-batch/volley/internal/builtin"
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/s3store"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/saver"

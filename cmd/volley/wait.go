@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/progress"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/dirlock"
-	"github.com/volley-batch/volley/internal/systemd"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/spot"

@@ -16,9 +16,9 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/gossip"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/worker"
 )
 

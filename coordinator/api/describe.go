@@ -20,8 +20,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/dataset"
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

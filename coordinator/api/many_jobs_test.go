@@ -10,8 +10,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/benchtest"
-	"github.com/volley-batch/volley/internal/builtin"
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/internal/tags"
+	"github.com/volley-batch/volley/internal/job/tags"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/internal/spacing"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/spacing"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/internal/secret"
+	"github.com/volley-batch/volley/internal/cluster/secret"
 )
 
 // uploadReceipts remembers who has uploaded a blob, for a submit that comes after a restart or to the next leader.

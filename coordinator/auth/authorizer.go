@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

@@ -10,7 +10,7 @@
 // A caller's identity comes from one of three sources:
 //
 //   - the client certificate of its connection, which TLS has verified against
-//     the cluster's CA (see internal/pki);
+//     the cluster's CA (see internal/cluster/pki);
 //   - the local credential, a random token that stands for the admin of this
 //     coordinator, accepted from loopback addresses and unix sockets only;
 //   - the header of a call that another coordinator forwards. It is accepted

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 )
 
 // revocationSet is an immutable snapshot of the revoked serial numbers and

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/image/imagetest"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // endedJob is what the tests here read of DescribeJobs.

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/usage"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/definition"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/job/definition"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 const (

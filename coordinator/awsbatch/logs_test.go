@@ -18,9 +18,9 @@ import (
 	"github.com/aws/smithy-go"
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )

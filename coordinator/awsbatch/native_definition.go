@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/definition"
+	"github.com/volley-batch/volley/internal/job/definition"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/volley-batch/volley/internal/usage"
+	"github.com/volley-batch/volley/internal/sys/usage"
 )
 
 // BenchmarkPoll describes 100 children over HTTP. CPU time and allocations include those of a client that signs

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/aws/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/awsstack"
-	"github.com/volley-batch/volley/internal/cloudformation"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/aws/awsstack"
+	"github.com/volley-batch/volley/internal/aws/cloudformation"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

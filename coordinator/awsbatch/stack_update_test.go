@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/volley-batch/volley/internal/awsstack"
-	"github.com/volley-batch/volley/internal/cloudformation"
+	"github.com/volley-batch/volley/internal/aws/awsstack"
+	"github.com/volley-batch/volley/internal/aws/cloudformation"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/batch"
 	"github.com/aws/aws-sdk-go-v2/service/batch/types"
 
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 func TestStopManyJobs(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/aws/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

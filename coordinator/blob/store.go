@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // MaxSize is the size in bytes of the largest blob: a layer of a container

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // rankOfJob is one task of a multi-node job, on any worker.

@@ -8,7 +8,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
-	"github.com/volley-batch/volley/internal/secret"
+	"github.com/volley-batch/volley/internal/cluster/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -5,7 +5,7 @@ package engine
 import (
 	"time"
 
-	"github.com/volley-batch/volley/internal/ballast"
+	"github.com/volley-batch/volley/internal/sys/ballast"
 )
 
 const (

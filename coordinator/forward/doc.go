@@ -16,7 +16,7 @@
 // connection, so an unreachable leader has done nothing and the next one can be
 // tried. The same holds if a coordinator answers that it does not lead
 // (NotLeader.untouched). If the leader or the connection is lost after the call
-// was sent, the outcome is unknown. Idempotent calls (internal/idempotency) are
+// was sent, the outcome is unknown. Idempotent calls (internal/cluster/idempotency) are
 // then retried. Other calls fail with UNAVAILABLE, and so do streams that have
 // already delivered a response.
 //

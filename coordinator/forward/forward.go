@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/idempotency"
+	"github.com/volley-batch/volley/internal/cluster/idempotency"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

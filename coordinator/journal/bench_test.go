@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/benchtest"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 )
 
 // BenchmarkAppend proposes batch records and waits until all are committed,

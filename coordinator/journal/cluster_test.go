@@ -16,7 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/journal/journaltest"
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // cluster is three nodes; the subject is node a. The others only follow.

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
-	"github.com/volley-batch/volley/internal/dirlock"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/dirlock"
-	"github.com/volley-batch/volley/internal/dirlock/dirlocktest"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
 )
 
 func TestJournalInUseOnAnotherMachine(t *testing.T) {

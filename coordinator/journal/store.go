@@ -23,7 +23,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/volley-batch/volley/internal/dirlock"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
 )
 
 const (

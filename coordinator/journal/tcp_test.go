@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/porttest"
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/porttest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // tcp is a Stream over loopback that a test can cut.

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // TestTrio lives through what happens to three nodes over TCP: a leader that dies

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

@@ -5,7 +5,7 @@ package permit
 import (
 	"slices"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // historyBuckets is the number of buckets per window. A use counts as made at the time of

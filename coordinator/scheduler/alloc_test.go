@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/benchtest"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/builtin"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/scheduler"
-	"github.com/volley-batch/volley/internal/history"
+	"github.com/volley-batch/volley/internal/testing/history"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 

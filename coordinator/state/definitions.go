@@ -14,7 +14,7 @@ import (
 	"github.com/google/btree"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/definition"
+	"github.com/volley-batch/volley/internal/job/definition"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

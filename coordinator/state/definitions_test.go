@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/definition"
+	"github.com/volley-batch/volley/internal/job/definition"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

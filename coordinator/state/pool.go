@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/builtin"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -5,7 +5,7 @@ package state
 import (
 	"testing"
 
-	"github.com/volley-batch/volley/internal/why"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

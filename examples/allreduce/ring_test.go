@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // freePort is the test's alone, as MASTER_PORT is a job's.

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )

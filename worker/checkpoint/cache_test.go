@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // fetches counts how often each block is read from a store.

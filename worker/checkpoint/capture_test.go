@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // TestCommitAtPause: a task writes two files that belong together, again and again, and never

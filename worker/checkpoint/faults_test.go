@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/objstoretest"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/objstoretest"
 )
 
 var (

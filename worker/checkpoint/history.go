@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // interruptedDir is the directory of a task that was killed, maybe while it saved.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // A way of saving is a list of steps: the task can be killed after each.

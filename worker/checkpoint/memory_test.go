@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
 // memory is a store with a clock that the test sets.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // scanner lists the checkpoint directory of a running task, and finds out whether the task is in the

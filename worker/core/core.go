@@ -9,7 +9,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )

@@ -5,7 +5,7 @@ package core
 import (
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // Renewal is what to tell the supervisor. If the agent dies or stalls, the supervisor suspends its tasks

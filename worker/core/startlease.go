@@ -5,7 +5,7 @@ package core
 import (
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // defaultTTL is taken when a Welcome names no lease time.

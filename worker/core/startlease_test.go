@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 const ttl, loss = 40 * time.Second, 4 * time.Second // tasks start within 3 s

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/aws/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/worker/runner"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	"github.com/volley-batch/volley/worker/runner"
 )
 

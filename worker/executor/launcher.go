@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"

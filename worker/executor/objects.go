@@ -11,9 +11,9 @@ import (
 	"log/slog"
 	"syscall"
 
-	"github.com/volley-batch/volley/internal/dataset"
-	"github.com/volley-batch/volley/internal/dataset/remote"
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/worker/fetch"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
 func TestFetchRemedy(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // portableDir, in binDir, holds the program for tasks in images if it is linked dynamically.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"

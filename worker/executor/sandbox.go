@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"

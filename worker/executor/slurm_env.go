@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/volley-batch/volley/internal/builtin"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

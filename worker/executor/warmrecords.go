@@ -5,7 +5,7 @@ package executor
 import (
 	"bytes"
 
-	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/records"

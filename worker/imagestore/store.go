@@ -22,8 +22,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/diskspace"
 )

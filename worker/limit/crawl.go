@@ -20,8 +20,8 @@ import (
 	"golang.org/x/net/idna"
 	"golang.org/x/net/publicsuffix"
 
-	"github.com/volley-batch/volley/internal/lazyregexp"
-	"github.com/volley-batch/volley/internal/robots"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/worker/internal/robots"
 )
 
 const (

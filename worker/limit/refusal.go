@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // statusOverloaded is the status of Anthropic's API when it is overloaded.

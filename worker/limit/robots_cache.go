@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/robots"
+	"github.com/volley-batch/volley/worker/internal/robots"
 )
 
 const (

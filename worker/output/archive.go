@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/objstoretest"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/objstoretest"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
 const theNode = "0198-node"

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // Errors that callers compare with errors.Is.

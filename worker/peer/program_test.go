@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/rsh"
+	"github.com/volley-batch/volley/internal/cluster/rsh"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 )

@@ -29,8 +29,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
-	"github.com/volley-batch/volley/internal/gossip"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/gossip"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/sharding"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/rows"
 )
 
 func TestRowsOfAFile(t *testing.T) {

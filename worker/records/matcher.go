@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 const (

@@ -5,7 +5,7 @@ package records
 import (
 	"fmt"
 
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/rows"
 )
 
 // pass is one reading of the rows in a file or on a socket. Its entries name records by their position.

@@ -12,7 +12,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/worker/taskfile"
 )
 

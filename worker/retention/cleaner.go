@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/stage"
 )

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	"github.com/volley-batch/volley/worker/runner"
 )
 

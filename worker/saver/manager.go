@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // unsavedRecord is what the next worker process needs to save the directory of a task if this one

@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -2,7 +2,7 @@
 
 // Package selfreport collects what a task reports about itself: the lines that it writes to
 // VOLLEY_SOCKET, and results.json in its working directory. They are merged into one JSON object.
-// Package internal/results has the syntax.
+// Package internal/data/results has the syntax.
 //
 // Nothing that a task reports changes its outcome. What is invalid or too large is left out, and
 // a remark in the reason of the attempt says so.

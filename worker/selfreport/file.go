@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/data/results"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/worker/taskfile"
 )

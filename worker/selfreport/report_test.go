@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/data/results"
 )
 
 func TestMergeResults(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 const (

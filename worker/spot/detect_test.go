@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/volley-batch/volley/internal/imdsfake"
+	"github.com/volley-batch/volley/internal/testing/imdsfake"
 )
 
 func firmware(files map[string]string) fstest.MapFS {

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/volley-batch/volley/internal/imdsfake"
+	"github.com/volley-batch/volley/internal/testing/imdsfake"
 )
 
 // soon is the time in which a notice has to be told.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // Machine describes a cloud instance. Unknown fields are empty.

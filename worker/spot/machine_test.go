@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/volley-batch/volley/internal/imdsfake"
+	"github.com/volley-batch/volley/internal/testing/imdsfake"
 )
 
 // documents answers with a text for each path, and refuses who does not send the header.

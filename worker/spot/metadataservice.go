@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // TestMock watches AWS's own mock of the metadata service, as a process: our fake could

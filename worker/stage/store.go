@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/atomicfile"
-	"github.com/volley-batch/volley/internal/bootid"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/bootid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/waittest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 func TestAttachToStoppedSupervisor(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/systemd"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 	"github.com/volley-batch/volley/worker/runner"
 )
 

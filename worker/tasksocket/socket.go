@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/volley-batch/volley/internal/rsh"
+	"github.com/volley-batch/volley/internal/cluster/rsh"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/saver"

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/provenance"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -17,10 +17,10 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
-	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/image"
-	"github.com/volley-batch/volley/internal/jobfile"
-	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/executor"

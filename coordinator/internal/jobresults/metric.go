@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/data/results"
 )
 
 // NoMetric is the error for a request to sort a job that has no metric.

@@ -5,7 +5,7 @@ package jobresults
 import (
 	"slices"
 
-	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/data/rows"
 )
 
 // rowMerger makes the output of records from what was reported for them. It

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/internal/awsid"
-	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/internal/definition"
 	"github.com/volley-batch/volley/internal/image/imagespec"
-	"github.com/volley-batch/volley/internal/tags"
+	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/job/tags"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/volley-batch/volley/internal/dataset/remote"
-	"github.com/volley-batch/volley/internal/secret"
+	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

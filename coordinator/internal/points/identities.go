@@ -8,7 +8,7 @@ import (
 	"encoding/binary"
 	"sort"
 
-	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )

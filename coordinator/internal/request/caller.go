@@ -14,8 +14,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/credential"
-	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 

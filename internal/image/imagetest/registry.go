@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/registry"
 
-	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // Registry is a registry on the loopback interface, until the test ends.

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package doctor
+
+import (
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/text/render"
+)
+
+const (
+	minFreeBytes, lowFreeBytes   = 64 << 20, 1 << 30
+	minFreeInodes, lowFreeInodes = 1000, 100_000
+)
+
+// checkFreeSpace checks the free bytes and inodes of the directory's file system.
+func checkFreeSpace(r *Report, dir string) {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(dir, &s); err != nil {
+		r.fail("space", dir, "check dmesg for disk errors", "%v", err)
+		return
+	}
+	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // the types differ between systems
+	switch {
+	case free < minFreeBytes:
+		r.fail("space", dir, "free some space: the coordinator refuses jobs, and the worker takes no work", "%s free, %s needed", render.Bytes(free), render.Bytes(minFreeBytes))
+	case free < lowFreeBytes:
+		r.warn("space", dir, "free some space before it runs out", "%s are free", render.Bytes(free))
+	default:
+		r.ok("space", dir, "%s are free", render.Bytes(free))
+	}
+	// Some file systems have no fixed number, and say 0.
+	switch inodes := int64(s.Ffree); {
+	case s.Files == 0:
+	case inodes < minFreeInodes:
+		r.fail("inodes", dir, "remove files that are not needed: the disk has space, but too few free inodes", "%s, %d needed", render.Plural(inodes, "free inode"), minFreeInodes)
+	case inodes < lowFreeInodes:
+		r.warn("inodes", dir, "remove files that are not needed", "%s can be created", render.Plural(inodes, "file"))
+	default:
+		r.ok("inodes", dir, "%s can be created", render.Plural(inodes, "file"))
+	}
+}
+
+const (
+	syncs     = 20
+	syncBytes = 4096
+	// Every journal batch waits for one sync; at most two are in flight.
+	slowSync, unusableSync = 20 * time.Millisecond, 200 * time.Millisecond
+)
+
+// checkSyncLatency measures fsync, which every change on a coordinator waits for.
+func checkSyncLatency(r *Report, dir string) {
+	switch fs := usage.FileSystem(dir); fs {
+	case "tmpfs", "ramfs":
+		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", fs)
+		return
+	case "nfs", "cifs", "9p", "fuse":
+		r.warn("disk", dir, "keep the state on a local disk: locks and syncs on a network file system are not reliable", "it is on %s", fs)
+	}
+	times, err := measureSyncs(dir)
+	switch {
+	case err != nil:
+		r.ok("sync", dir, "not measured: %v", err)
+		return
+	case len(times) == 0:
+		r.ok("sync", dir, "not measured: this system has no unnamed temporary files")
+		return
+	}
+	slices.Sort(times)
+	median, worst := times[len(times)/2], times[len(times)-1]
+	const remedy = "use a disk with a power-loss-protected write cache; on this one a coordinator responds slowly"
+	switch {
+	case median >= unusableSync:
+		r.fail("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))
+	case median >= slowSync:
+		r.warn("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))
+	default:
+		r.ok("sync", dir, "a sync takes %s, %s at worst", median.Round(10*time.Microsecond), worst.Round(10*time.Microsecond))
+	}
+}

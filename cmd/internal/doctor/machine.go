@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package doctor
+
+import (
+	"syscall"
+
+	"github.com/volley-batch/volley/internal/text/render"
+)
+
+// Machine checks the machine's settings that servers depend on.
+func Machine() (r Report) {
+	checkOpenFiles(&r)
+	checkSystem(&r)
+	thisGPUHost().check(&r)
+	return r
+}
+
+// wantFiles is how many files a busy server has open: connections, output
+// segments, blobs.
+const wantFiles = 65536
+
+func checkOpenFiles(r *Report) {
+	var l syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
+		r.warn("open files", "", "no action needed", "the limit cannot be read: %v", err)
+		return
+	}
+	const remedy = "raise it: LimitNOFILE= of the systemd unit, or ulimit -Hn"
+	switch {
+	case l.Max < 1024:
+		r.fail("open files", "", remedy, "a process may open %d at most", l.Max)
+	case l.Max < wantFiles:
+		r.warn("open files", "", remedy, "a process may open %d at most; a coordinator needs one for each worker", l.Max)
+	default:
+		r.ok("open files", "", "a process may open %s", render.Count(min(l.Max, 1<<40)))
+	}
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package doctor
+
+import (
+	"bufio"
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/text/render"
+)
+
+func checkSystem(r *Report) {
+	checkClockSync(r)
+	checkProcessLimit(r)
+	var locked unix.Rlimit
+	if _, err := os.Stat("/dev/infiniband"); err == nil && unix.Getrlimit(unix.RLIMIT_MEMLOCK, &locked) == nil {
+		checkLockedMemory(r, locked.Max)
+	}
+	mounts, _ := os.ReadFile("/proc/self/mountinfo")
+	self, _ := os.ReadFile("/proc/self/cgroup")
+	checkCgroups(r, mounts, self)
+	checkKernel(r)
+}
+
+// checkLockedMemory judges the hard limit, in bytes, which tasks get, on a node with InfiniBand.
+func checkLockedMemory(r *Report, limit uint64) {
+	if limit == unix.RLIM_INFINITY {
+		r.ok("locked memory", "", "unlimited")
+		return
+	}
+	r.warn("locked memory", "", "raise it for the worker: LimitMEMLOCK=infinity of the systemd unit, or memlock in /etc/security/limits.conf",
+		"tasks of a worker that is started from here may lock %d KiB at most; NCCL, UCX and MPI over InfiniBand need it unlimited", limit>>10)
+}
+
+// checkClockSync asks the kernel whether its clock is synchronised.
+func checkClockSync(r *Report) {
+	var t unix.Timex
+	status, err := unix.Adjtimex(&t) // modes 0: reads only
+	switch {
+	case err != nil:
+		r.warn("clock", "", "no action needed", "the kernel does not say whether it is synchronised: %v", err)
+	case status == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0:
+		r.warn("clock", "", "run chrony or systemd-timesyncd, here or on the host of the container: certificates and deadlines depend on the clock", "it is not synchronised")
+	default:
+		r.ok("clock", "", "synchronised, maximum error %s", render.Duration(time.Duration(t.Maxerror)*time.Microsecond))
+	}
+}
+
+// wantProcesses is what many short tasks on a large machine need.
+const wantProcesses = 4096
+
+func checkProcessLimit(r *Report) {
+	var l unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &l); err != nil {
+		return
+	}
+	if os.Geteuid() != 0 && l.Max < wantProcesses {
+		r.warn("processes", "", "raise it: LimitNPROC= of the systemd unit, or ulimit -Hu", "the user may have %d at most", l.Max)
+		return
+	}
+	r.ok("processes", "", "the limit is high enough")
+}
+
+// checkCgroups checks whether a worker in this process's cgroup could limit its tasks.
+func checkCgroups(r *Report, mountinfo, self []byte) {
+	base := cgroup2(mountinfo, self)
+	const remedy = "start workers as a systemd service with Delegate=yes; without cgroups, memory and cpu of tasks are not limited"
+	if base == "" {
+		if old := cgroup1(mountinfo, self); old != "" && unix.Access(old, unix.W_OK) == nil {
+			r.ok("cgroup", old, "version 1, writable, with memory")
+			return
+		}
+		r.warn("cgroup", "", remedy, "version 2 is not mounted, and no writable version 1")
+		return
+	}
+	b, err := os.ReadFile(filepath.Join(base, "cgroup.controllers"))
+	if err != nil {
+		r.warn("cgroup", base, remedy, "version 2, %v", err)
+		return
+	}
+	have := strings.Fields(string(b))
+	var missing []string
+	for _, c := range []string{"memory", "cpu", "pids"} {
+		if !slices.Contains(have, c) {
+			missing = append(missing, c)
+		}
+	}
+	old := cgroup1(mountinfo, self)
+	switch {
+	case len(missing) > 0 && old != "" && unix.Access(old, unix.W_OK) == nil:
+		r.ok("cgroup", old, "version 1, writable, with memory")
+	case len(missing) > 0:
+		r.warn("cgroup", base, remedy, "version 2 without %s", strings.Join(missing, ", "))
+	case unix.Access(base, unix.W_OK) != nil:
+		r.warn("cgroup", base, remedy, "version 2, not writable from here")
+	default:
+		r.ok("cgroup", base, "version 2, writable, with %s", strings.Join(have, " "))
+	}
+}
+
+// cgroup2 returns this process's directory in the unified hierarchy, or is empty if there is none.
+func cgroup2(mountinfo, self []byte) string {
+	mount := ""
+	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {
+		left, right, _ := strings.Cut(s.Text(), " - ")
+		if f := strings.Fields(left); strings.HasPrefix(right, "cgroup2 ") && len(f) >= 5 {
+			mount = f[4]
+		}
+	}
+	if mount == "" {
+		return ""
+	}
+	for s := bufio.NewScanner(bytes.NewReader(self)); s.Scan(); {
+		if path, ok := strings.CutPrefix(s.Text(), "0::"); ok {
+			return filepath.Join(mount, path)
+		}
+	}
+	return ""
+}
+
+// cgroup1 returns this process's directory in the version 1 memory hierarchy, or is empty if there
+// is none. Workers use it if version 2 lacks the memory controller.
+func cgroup1(mountinfo, self []byte) string {
+	mount := ""
+	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {
+		left, right, _ := strings.Cut(s.Text(), " - ")
+		f, options := strings.Fields(left), strings.Fields(right)
+		if len(f) >= 5 && len(options) == 3 && options[0] == "cgroup" && slices.Contains(strings.Split(options[2], ","), "memory") {
+			mount = f[4]
+		}
+	}
+	if mount == "" {
+		return ""
+	}
+	for s := bufio.NewScanner(bytes.NewReader(self)); s.Scan(); {
+		f := strings.SplitN(s.Text(), ":", 3)
+		if len(f) == 3 && slices.Contains(strings.Split(f[1], ","), "memory") {
+			return filepath.Join(mount, f[2])
+		}
+	}
+	return ""
+}
+
+// checkKernel checks the kernel features that isolate tasks from the worker and from each other.
+func checkKernel(r *Report) {
+	if _, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0); e != unix.EINVAL {
+		r.warn("kernel", "clone3", "use Linux 5.7 or later, without a seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
+	} else {
+		r.ok("kernel", "clone3", "available")
+	}
+	if fd, err := unix.PidfdOpen(os.Getpid(), 0); err != nil {
+		r.warn("kernel", "pidfd", "use Linux 5.3 or later", "not available (%v): processes are identified by pid", err)
+	} else {
+		_ = unix.Close(fd)
+		r.ok("kernel", "pidfd", "available")
+	}
+	// This flag queries the ABI version, and creates no ruleset.
+	const landlockVersion = 1
+	abi, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, landlockVersion)
+	switch {
+	case e != 0:
+		r.warn("kernel", "landlock", "use a kernel with Landlock (lsm=landlock,…)", "not available (%v): tasks of one user can signal each other", e)
+	case abi < 6:
+		r.warn("kernel", "landlock", "use Linux 6.12 or later", "version %d: it does not keep tasks of one user from signalling each other", abi)
+	default:
+		r.ok("kernel", "landlock", "version %d", abi)
+	}
+	if os.Geteuid() != 0 {
+		r.ok("kernel", "namespaces", "not checked: a worker without root uses none")
+		return
+	}
+	status, _ := os.ReadFile("/proc/self/status")
+	if !hasCapability(status, unix.CAP_SYS_ADMIN) {
+		r.warn("kernel", "namespaces", "give the container CAP_SYS_ADMIN, or run the worker on the machine itself", "root cannot create mount namespaces here: tasks see the worker's files as their user does")
+		return
+	}
+	r.ok("kernel", "namespaces", "root can create them")
+}
+
+// hasCapability reads the effective capabilities in /proc/self/status.
+func hasCapability(status []byte, bit uint) bool {
+	for s := bufio.NewScanner(bytes.NewReader(status)); s.Scan(); {
+		if hex, ok := strings.CutPrefix(s.Text(), "CapEff:"); ok {
+			n, err := strconv.ParseUint(strings.TrimSpace(hex), 16, 64)
+			return err == nil && n&(1<<bit) != 0
+		}
+	}
+	return false
+}

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// varyingPart matches what may differ between the lines of one group: paths and URLs, names of files, ids,
+// and numbers with their unit of size.
+var varyingPart = lazyregexp.New(`[^\s'"()\[\],=]*/[^\s'"()\[\],:]+|[\w.-]+\.[a-z][a-z0-9]{1,6}['"]|\b0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(-[0-9a-f]{4,})*\b` +
+	`|(\B-)?\d+([.,]\d+)*([eE][+-]?\d+)?( ?([KMGT]i?B|bytes)\b)?`)
+
+// varies stands for a part that differs within a group.
+const varies = "*"
+
+// LastLines groups failed tasks by how they failed and by the last line of their output. Lines that differ
+// only in numbers or paths count as the same, but for whole numbers with few values, such as status codes.
+// The zero value is empty.
+type LastLines struct {
+	// patterns has a group for each different line. Those of one element have the same fixed parts.
+	patterns [][]*lineGroup
+	// byPattern has indexes of patterns.
+	byPattern map[lineKey]int
+	byLine    map[lineKey]*lineGroup
+	// added counts the tasks of each FailureKind.
+	added map[string]uint64
+}
+
+// lineKey has a FailureKind, and a line or its fixed parts.
+type lineKey struct{ kind, text string }
+
+// lineGroup is one row of the table of failures.
+type lineGroup struct {
+	// failures has the count, the first task as its example, and its reasons.
+	failures *volleyv1.FailureGroup
+	// kind says how they failed.
+	kind string
+	// parts are the pieces of the line, fixed and varying ones in turn.
+	parts []string
+	// unread is set for tasks whose output was not read, beside some of their kind whose output was.
+	unread bool
+}
+
+// Add counts a failed task that has an attempt. line is its LastLine.
+func (l *LastLines) Add(task *volleyv1.Child, line string) {
+	last := task.GetAttempts()[len(task.GetAttempts())-1]
+	g := &volleyv1.FailureGroup{Count: 1, StatusReason: last.GetStatusReason(), Reason: last.GetReason(), ExitCode: last.ExitCode, Examples: []uint64{task.GetIndex()}}
+	l.addGroup(g, FailureKind(g), line)
+}
+
+func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
+	if l.byLine == nil {
+		l.byPattern, l.byLine, l.added = map[lineKey]int{}, map[lineKey]*lineGroup{}, map[string]uint64{}
+	}
+	l.added[kind] += tasks.GetCount()
+	if g := l.byLine[lineKey{kind, line}]; g != nil {
+		g.failures.Count += tasks.GetCount()
+		return
+	}
+	parts, fixed := splitVarying(render.Clean(line))
+	at, seen := l.byPattern[lineKey{kind, fixed}]
+	if !seen {
+		at = len(l.patterns)
+		l.byPattern[lineKey{kind, fixed}], l.patterns = at, append(l.patterns, nil)
+	}
+	g := &lineGroup{kind: kind, parts: parts, failures: proto.CloneOf(tasks)}
+	l.byLine[lineKey{kind, line}], l.patterns[at] = g, append(l.patterns[at], g)
+}
+
+// Len is the number of lines that differ in more than numbers and paths.
+func (l *LastLines) Len() int { return len(l.patterns) }
+
+// mergedGroups returns the rows for all lines.
+func (l *LastLines) mergedGroups() (rows []*lineGroup) {
+	for _, lines := range l.patterns {
+		rows = append(rows, mergeLines(lines, codeParts(lines))...)
+	}
+	return rows
+}
+
+// codeParts returns the indexes of the parts that keep lines of one pattern apart: whole numbers, those with
+// the fewest values first, as long as they make few rows.
+func codeParts(lines []*lineGroup) (codes []int) {
+	// Up to fewRows are always shown, and up to mostRows if the values repeat: two rows for three tasks.
+	const fewRows, mostRows = 2, 6
+	var tasks uint64
+	for _, g := range lines {
+		tasks += g.failures.GetCount()
+	}
+	limit := int(min(max(tasks*2/3, fewRows), mostRows))
+	countRows := func(parts ...int) int {
+		seen := map[string]bool{}
+		for i := 0; i < len(lines) && len(seen) <= limit; i++ {
+			seen[lines[i].joinParts(parts)] = true
+		}
+		return len(seen)
+	}
+	var numbers []int
+	values := map[int]int{}
+	for i := 1; i < len(lines[0].parts); i += 2 {
+		if !slices.ContainsFunc(lines, func(g *lineGroup) bool { return strings.Trim(g.parts[i], "-0123456789") != "" }) {
+			numbers, values[i] = append(numbers, i), countRows(i)
+		}
+	}
+	slices.SortStableFunc(numbers, func(a, b int) int { return values[a] - values[b] })
+	for _, i := range numbers {
+		if more := append(slices.Clip(codes), i); values[i] > 1 && countRows(more...) <= limit {
+			codes = more
+		}
+	}
+	return codes
+}
+
+// mergeLines makes one row of those lines of a pattern that agree in the parts with the indexes codes.
+func mergeLines(lines []*lineGroup, codes []int) (rows []*lineGroup) {
+	byCodes := map[string]*lineGroup{}
+	for _, g := range lines {
+		key := g.joinParts(codes)
+		row := byCodes[key]
+		if row == nil {
+			row = &lineGroup{kind: g.kind, parts: slices.Clone(g.parts), failures: proto.CloneOf(g.failures)}
+			byCodes[key], rows = row, append(rows, row)
+			continue
+		}
+		for i, part := range g.parts {
+			if row.parts[i] != part {
+				row.parts[i] = varies
+			}
+		}
+		row.failures.Count += g.failures.GetCount()
+	}
+	return rows
+}
+
+func (g *lineGroup) joinParts(indexes []int) string {
+	var b strings.Builder
+	for _, i := range indexes {
+		b.WriteString(g.parts[i] + "\n")
+	}
+	return b.String()
+}
+
+// splitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
+func splitVarying(line string) (parts []string, key string) {
+	var fixed strings.Builder
+	at := 0
+	for _, m := range varyingPart.FindAllStringIndex(line, -1) {
+		if last := line[m[1]-1]; last == '\'' || last == '"' {
+			m[1]-- // the quote after a file's name
+		}
+		parts = append(parts, line[at:m[0]], line[m[0]:m[1]])
+		fixed.WriteString(line[at:m[0]] + "\n")
+		at = m[1]
+	}
+	return append(parts, line[at:]), fixed.String() + line[at:]
+}
+
+// split divides groups, of which no two have the same FailureKind, by the lines of their tasks. Shards of a
+// map, whose reasons name their records, are merged by the error of the first.
+func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
+	byKind := map[string][]*lineGroup{}
+	for _, g := range l.mergedGroups() {
+		byKind[g.kind] = append(byKind[g.kind], g)
+	}
+	var shards LastLines
+	for _, g := range groups {
+		if line, ok := FirstRecordError(g.GetReason()); ok {
+			shards.addGroup(g, "records failed", line)
+			continue
+		}
+		kind := FailureKind(g)
+		read := byKind[kind]
+		if !slices.ContainsFunc(read, func(g *lineGroup) bool { return g.line() != "" }) {
+			rows = append(rows, &lineGroup{failures: g, kind: kind})
+			continue
+		}
+		rows = append(rows, read...)
+		if added := l.added[kind]; added < g.GetCount() {
+			rest := &volleyv1.FailureGroup{Count: g.GetCount() - added, StatusReason: g.GetStatusReason()}
+			rows = append(rows, &lineGroup{failures: rest, kind: kind, unread: true})
+		}
+	}
+	for _, g := range shards.mergedGroups() {
+		if g.failures.GetCount() == 1 { // then there is room to name its records
+			g = &lineGroup{failures: g.failures, kind: FailureKind(g.failures)}
+		}
+		rows = append(rows, g)
+	}
+	return rows
+}
+
+// line returns the line that the tasks have in common. One that is too long for the table loses the
+// directories of its paths, and then its end.
+func (g *lineGroup) line() string {
+	const most = 100 // cells
+	line := strings.Join(g.parts, "")
+	if render.Width(line) <= most {
+		return line
+	}
+	var short strings.Builder
+	for i, part := range g.parts {
+		if slash := strings.LastIndexByte(part, '/'); i%2 == 1 && strings.Count(part, "/") > 1 {
+			part = "…" + part[slash:]
+		}
+		short.WriteString(part)
+	}
+	return render.Truncate(short.String(), most)
+}
+
+// reasonLines returns the cell of the group in the table of failures, line by line.
+func (g *lineGroup) reasonLines() []string {
+	// Wrap rather than truncate: a reason ends with the remedy.
+	lines := wrapReason(g.kind)
+	switch line := g.line(); {
+	case g.unread:
+		lines[len(lines)-1] += " (output not read)"
+	case !strings.Contains(g.kind, line):
+		lines[len(lines)-1] += ": " + line
+	}
+	return lines
+}

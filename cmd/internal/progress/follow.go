@@ -1,0 +1,328 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// frameInterval is the time between two redraws.
+	frameInterval = 100 * time.Millisecond
+	// detailsInterval is the minimum time between fetches of details beyond the counts, and the
+	// timeout of each.
+	detailsInterval = time.Second
+	// maxKinds is how many kinds of failures are reported as they happen.
+	maxKinds = 5
+	// explainAfter is how long nothing runs before the view says why.
+	explainAfter = 2 * time.Second
+	// tailLines and tailBytes bound what is quoted of a failed task's stderr.
+	tailLines = 6
+	tailBytes = 4096
+	// maxRanksSearched bounds the ranks that are searched for the cause of a restart.
+	maxRanksSearched = 1024
+)
+
+// ErrStopped is returned by Follow when StopWhen returns true.
+var ErrStopped = errors.New("stopped following")
+
+// UnschedulableError is returned by Follow, with OnlyNode set, for a job that can never start.
+type UnschedulableError struct {
+	// Reason is a sentence with numbers, Remedy what would change it.
+	Reason, Remedy string
+}
+
+func (e *UnschedulableError) Error() string { return e.Reason }
+
+// Follower follows jobs.
+type Follower struct {
+	Client *client.Client
+	View   View
+	Style  render.Style
+	// Stopping is shown in the view, and suppresses reports of failures, which the stop itself
+	// causes.
+	Stopping bool
+	// StopWhen makes Follow return ErrStopped when it returns true. It may be nil.
+	StopWhen func(*volleyv1.Job) bool
+	// OnlyNode means that no further node can join. Follow then returns an UnschedulableError for a
+	// job that no node can run, instead of waiting.
+	OnlyNode bool
+	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
+	// in the notice of a failure. Empty: not known.
+	WorkRoot string
+
+	wait          waitTracker
+	stall         stallTracker
+	reportedKinds map[string]bool
+	best          *volleyv1.Child
+	// seenFailed is the number of failed tasks at the last fetch.
+	seenFailed uint64
+	// seenAttempt is the attempt of a multi-node job that is being followed; 0: not known yet.
+	seenAttempt uint32
+	// warnedOfCommits is set once why.NeverCommitted has been shown.
+	warnedOfCommits bool
+	nextFetch       time.Time
+}
+
+// Follow shows the job until it is terminal, and returns its last state. If the context ends first,
+// it returns the last state seen and the error.
+func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type event struct {
+		job *volleyv1.Job
+		err error
+	}
+	events := make(chan event)
+	go func() {
+		defer close(events)
+		for j, err := range f.Client.Watch(ctx, id, frameInterval) {
+			select {
+			case events <- event{j, err}:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	tick := time.NewTicker(frameInterval)
+	defer tick.Stop()
+	defer f.View.Close()
+	var job *volleyv1.Job
+	for {
+		select {
+		case e, ok := <-events:
+			switch {
+			case !ok && job != nil && client.Terminal(job.State):
+				f.fetchDetails(context.WithoutCancel(ctx), job, time.Now(), true)
+				return job, nil
+			case !ok:
+				return job, context.Cause(ctx)
+			case e.err != nil:
+				return job, e.err
+			}
+			job = e.job
+			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
+				f.fetchDetails(ctx, job, time.Now(), true)
+				return job, ErrStopped
+			}
+		case <-tick.C:
+		}
+		if job == nil {
+			continue
+		}
+		now := time.Now()
+		f.fetchDetails(ctx, job, now, false)
+		if err := f.explainWait(ctx, job, now); err != nil {
+			return job, err
+		}
+		f.checkLimitStall(ctx, job, now)
+		f.View.Update(State{Job: job, Best: f.best, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
+	}
+}
+
+// fetchDetails fetches the best task and new failures if the counts show that they have changed.
+func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time.Time, last bool) {
+	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // a retry of ranks lowers the count
+	best := job.Best != nil && (f.best == nil || f.best.Index != job.Best.Index || f.best.GetMetric() != job.Best.Value)
+	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping
+	if f.seenAttempt == 0 {
+		f.seenAttempt = job.GetGangAttempt()
+		if c := job.GetCounts(); c.GetStarting()+c.GetRunning() == 0 {
+			f.seenAttempt++ // that one has ended already, perhaps before a rerun
+		}
+	}
+	restarted := job.GetGangAttempt() > f.seenAttempt && !f.Stopping
+	if !best && !failed && !restarted || now.Before(f.nextFetch) && !last {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	// The larger the job, the more the answer costs the coordinator.
+	defer func() { f.nextFetch = now.Add(max(detailsInterval, 50*time.Since(now))) }()
+	if best {
+		d, err := f.Client.Describe(ctx, false, client.ChildRef(job, job.Best.Index).String())
+		if err == nil && len(d) == 1 && d[0].Child != nil {
+			f.best = d[0].Child
+			if f.best.Metric == nil {
+				f.best.Metric = &job.Best.Value
+			}
+		}
+	}
+	if restarted {
+		f.reportRestart(ctx, job)
+	}
+	if failed {
+		f.reportNewFailures(ctx, job)
+	}
+}
+
+// reportRestart prints why the previous attempt of a multi-node job ended. Ranks that stop at once are
+// queued again before any count shows them as failed.
+func (f *Follower) reportRestart(ctx context.Context, job *volleyv1.Job) {
+	f.seenAttempt = job.GetGangAttempt()
+	var ranks []*volleyv1.Child
+	for c, err := range f.Client.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job.Id}) {
+		if err != nil || len(ranks) == maxRanksSearched {
+			break
+		}
+		ranks = append(ranks, c)
+	}
+	rank, cause, neverCommitted := restartCause(ranks, f.seenAttempt-1)
+	if cause != nil {
+		f.reportFailure(ctx, job, rank, cause.GetAttempt(), FailureText(cause.ExitCode, cause.GetReason(), cause.GetStatusReason()))
+	}
+	if neverCommitted && !f.warnedOfCommits {
+		f.warnedOfCommits = true
+		f.View.Note(f.Style.Yellow("warning:") + " " + why.NeverCommitted + "\n")
+	}
+}
+
+// restartCause finds the rank whose end tells best why an attempt failed: one that failed by itself, else
+// one that was stopped. cause is nil if there is none. neverCommitted: a rank has why.NeverCommitted.
+func restartCause(ranks []*volleyv1.Child, attempt uint32) (rank uint64, cause *volleyv1.Attempt, neverCommitted bool) {
+	for _, c := range ranks {
+		for _, a := range c.GetAttempts() {
+			succeeded := a.ExitCode != nil && a.GetExitCode() == 0 && IsDefaultReason(a.GetStatusReason())
+			if a.GetAttempt() != attempt || succeeded {
+				continue
+			}
+			neverCommitted = neverCommitted || strings.Contains(a.GetReason(), why.NeverCommitted)
+			if cause == nil || isStoppedRank(cause.GetStatusReason()) && !isStoppedRank(a.GetStatusReason()) {
+				rank, cause = c.GetIndex(), a
+			}
+		}
+	}
+	return rank, cause, neverCommitted
+}
+
+// reportNewFailures prints the first failure of each new kind.
+func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
+	if len(f.reportedKinds) >= maxKinds {
+		f.seenFailed = job.GetCounts().GetFailed()
+		return
+	}
+	e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id})
+	if err != nil || len(e.Failures) == 0 {
+		return
+	}
+	f.seenFailed = job.GetCounts().GetFailed()
+	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !IsSecondaryFailure(job, g.GetStatusReason()) })
+	for _, g := range e.Failures {
+		if job.MultiNode && cause && IsSecondaryFailure(job, g.GetStatusReason()) {
+			continue // report the rank that caused it instead
+		}
+		if len(g.Examples) > 0 {
+			f.reportFailure(ctx, job, g.Examples[0], 0, FailureKind(g))
+		}
+	}
+}
+
+// reportFailure prints the failure of an attempt (0: the last) of a task, unless its kind was printed
+// before.
+func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index uint64, attempt uint32, kind string) {
+	if f.reportedKinds[kind] || len(f.reportedKinds) >= maxKinds {
+		return
+	}
+	if f.reportedKinds == nil {
+		f.reportedKinds = map[string]bool{}
+	}
+	f.reportedKinds[kind] = true
+	f.warnedOfCommits = f.warnedOfCommits || strings.Contains(kind, why.NeverCommitted)
+	ref := client.ChildRef(job, index)
+	f.View.Note(FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
+}
+
+// stderrTail reads the end of the stderr of an attempt; 0: the last.
+func (f *Follower) stderrTail(ctx context.Context, ref client.Ref, attempt uint32) []byte {
+	var b bytes.Buffer
+	req := &volleyv1.ReadLogsRequest{JobId: ref.String(), Attempt: attempt, TailBytes: tailBytes, Streams: []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR}}
+	for m, err := range f.Client.Logs(ctx, req) {
+		if err != nil || b.Len() > 4*tailBytes {
+			break
+		}
+		b.Write(m.Data)
+	}
+	return b.Bytes()
+}
+
+// withoutTaskDirs makes paths in the directories of a job's tasks relative, as the user wrote them.
+func withoutTaskDirs(output []byte, workRoot, job string) []byte {
+	if workRoot == "" {
+		return output
+	}
+	dirs, err := regexp.Compile(regexp.QuoteMeta(workRoot+"/"+job) + `/(\d+/)?\d+(\.\d+)+/`)
+	if err != nil {
+		return output // the path is not UTF-8
+	}
+	return dirs.ReplaceAll(output, nil)
+}
+
+// FailureNotice is the text about a first failure.
+func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s %s: %s\n", s.Red("failed"), ref, kind)
+	lines := strings.Split(strings.TrimRight(string(stderr), "\n"), "\n")
+	for _, l := range lines[max(0, len(lines)-tailLines):] {
+		if l = strings.TrimRight(render.Clean(l), " "); l != "" {
+			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)
+		}
+	}
+	return b.String()
+}
+
+// explainWait asks why nothing runs. A terminal that shows "0 of 40 done" and
+// nothing else for an hour looks as if it hung.
+func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.Time) error {
+	after := explainAfter
+	if f.OnlyNode {
+		after = frameInterval // there is nobody to wait for
+	}
+	if job.GetImageWait() != nil {
+		f.wait = waitTracker{} // the views show that themselves
+		return nil
+	}
+	if f.Stopping || !f.wait.observe(job, now, after) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id})
+	if err != nil {
+		return nil // the watch reports a lasting error
+	}
+	if f.OnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
+		return &UnschedulableError{Reason: e.Reason, Remedy: e.Remedy}
+	}
+	f.wait.explanation = nil
+	if e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE && now.Sub(f.wait.since) >= explainAfter {
+		f.wait.explanation = e
+	}
+	return nil
+}
+
+// checkLimitStall asks whether running tasks are held up by a limit: a budget that is spent until
+// midnight makes any estimate wrong.
+func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now time.Time) {
+	if f.Stopping || !f.stall.observe(job, now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	f.stall.explanation = nil
+	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT {
+		f.stall.explanation, f.stall.every = e, stallCheckAfter
+	}
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// CountsRecords reports whether the records of a map say more than its tasks: a task has several, or has
+// succeeded without its record. Or a record is done and its task is not: with `target`, tasks share a process, and all
+// of them fail if it is interrupted.
+func CountsRecords(j *volleyv1.Job) bool {
+	r, tasks := j.GetRecords(), j.GetCounts()
+	// While tasks run, their records are reported a moment before them.
+	moreDone := r.GetReused() > tasks.GetSkipped() || j.GetStoppedAt() != 0 && r.GetReused()+r.GetDone() > tasks.GetSucceeded()
+	return r != nil && (r.GetTotal() != j.GetSize() || r.GetFailed() > tasks.GetFailed() || moreDone)
+}
+
+// workCounts returns the counts that measure the progress of a job, and their total: those of its records
+// if CountsRecords, else of its tasks.
+func workCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
+	if !CountsRecords(j) {
+		return j.GetCounts(), j.GetSize()
+	}
+	return recordCounts(j)
+}
+
+func recordCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
+	r := j.GetRecords()
+	return &volleyv1.Counts{Succeeded: r.GetReused() + r.GetDone(), Skipped: r.GetReused(), Failed: r.GetFailed()}, r.GetTotal()
+}
+
+// Succeeded says how much of a job has succeeded: "3 of 10 done", "120 of 5,300 records done".
+func Succeeded(j *volleyv1.Job) string {
+	c, _ := workCounts(j)
+	return doneOf(j, c.GetSucceeded())
+}
+
+func doneOf(j *volleyv1.Job, done uint64) string {
+	if CountsRecords(j) {
+		return fmt.Sprintf("%s of %s done", render.Count(done), render.Plural(j.GetRecords().GetTotal(), "record"))
+	}
+	return fmt.Sprintf("%s of %s done", render.Count(done), render.Count(j.GetSize()))
+}
+
+// RecordsText is "5,300 records: 5,299 done (4,999 before), 1 skipped". It is empty if the counts of the
+// tasks say the same. Those of shards never do: one can fail as a whole, without an answer for its records.
+func RecordsText(r Report) string {
+	if !CountsRecords(r.Job) && (r.Job.GetRecords() == nil || r.Noun != "shard") {
+		return ""
+	}
+	c, total := recordCounts(r.Job)
+	text := fmt.Sprintf("%s: %s done", render.Plural(total, "record"), render.Count(c.GetSucceeded()))
+	if c.GetSkipped() > 0 {
+		text += fmt.Sprintf(" (%s before)", render.Count(c.GetSkipped()))
+	}
+	if c.GetFailed() > 0 {
+		text += fmt.Sprintf(", %s %s", render.Count(c.GetFailed()), failedWord(r))
+	}
+	if left := total - min(finished(c), total); left > 0 {
+		text += fmt.Sprintf(", %s not done", render.Count(left))
+	}
+	return text
+}
+
+// failedWord is what has become of the records that failed. While the job runs they may be tried again.
+func failedWord(r Report) string {
+	if r.SkipsRecords && r.Job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+		return "skipped"
+	}
+	return "failed"
+}
+
+// FailedRecords names the first records that failed or were skipped, with their errors.
+func FailedRecords(w io.Writer, r Report) error {
+	if len(r.FailedRecords) == 0 {
+		return nil
+	}
+	total := max(r.Job.GetRecords().GetFailed(), uint64(len(r.FailedRecords)))
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n%s\n", r.Style.Red(render.Plural(total, "record")+" "+failedWord(r)+":"))
+	for _, c := range r.FailedRecords {
+		const most = 200 // cells; `volley results` has all of it
+		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(c.GetStatusReason()), most),
+			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
+	}
+	more := "as a table"
+	if n := total - uint64(len(r.FailedRecords)); n > 0 {
+		more = "and " + render.Count(n) + " more"
+	}
+	fmt.Fprintf(&b, "  %s: volley results %s --records --failed\n", more, r.Job.GetId())
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// A worker's remark on a task begins with skippedRemark if records were skipped, and nextRemark ends their list.
+var (
+	skippedRemark = lazyregexp.New(`^(\d+ of \d+ records )?skipped: `)
+	nextRemark    = lazyregexp.New(`\)( and \d+ more)?; `)
+)
+
+// restartRemark begins a worker's remark on a warm program that has ended, as it does over a bad record.
+const restartRemark = "the warm program was started again"
+
+// currentRemarks returns the remarks without what they say of skipped records. That is as old as the task,
+// which may be reused: FailedRecords names the records that are still skipped.
+func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
+	if records := r.Job.GetRecords(); records == nil || records.GetFailed() > 0 && len(r.FailedRecords) == 0 {
+		return r.Remarks
+	}
+	byReason := map[string]*volleyv1.FailureGroup{}
+	for _, g := range r.Remarks {
+		reason := withoutSkippedRecords(g.GetReason())
+		if same := byReason[reason]; same != nil {
+			same.Count += g.GetCount()
+		} else if reason != "" {
+			byReason[reason] = &volleyv1.FailureGroup{Count: g.GetCount(), Reason: reason, Examples: g.GetExamples()}
+			list = append(list, byReason[reason])
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
+	return list
+}
+
+// withoutSkippedRecords removes from a task's remarks the list of skipped records, and the restarts they caused.
+func withoutSkippedRecords(reason string) string {
+	if !skippedRemark.MatchString(reason) {
+		return reason
+	}
+	isClosed := func(s string) bool { return strings.Count(s, "(") <= strings.Count(s, ")") }
+	for _, at := range nextRemark.FindAllStringIndex(reason, -1) {
+		// An error may have "); " in it, or have been cut short within brackets.
+		if isClosed(reason[:at[1]]) || !isClosed(reason) {
+			rest := strings.Split(reason[at[1]:], "; ")
+			return strings.Join(slices.DeleteFunc(rest, func(s string) bool { return strings.HasPrefix(s, restartRemark) }), "; ")
+		}
+	}
+	return ""
+}
+
+// failedRemark matches a worker's reason for a shard with failed records, up to the error of the first.
+var failedRemark = lazyregexp.New(`(^|; )\d+ of \d+ records failed: (.*? \(exit code|.*? \()`)
+
+// FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
+// names none.
+func FirstRecordError(reason string) (string, bool) {
+	if !strings.Contains(reason, " records failed: ") {
+		return "", false
+	}
+	at := failedRemark.FindStringIndex(reason)
+	if at == nil {
+		return "", false
+	}
+	message, depth := reason[strings.LastIndexByte(reason[:at[1]], '(')+1:], 1
+	for i, r := range message {
+		switch r {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth == 0 {
+			return message[:i], true
+		}
+	}
+	return message, true // it was cut short
+}

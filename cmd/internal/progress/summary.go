@@ -1,0 +1,469 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Report is a job at its end, or as `show` finds it.
+type Report struct {
+	Job *volleyv1.Job
+	// Noun is the word for a task of this job.
+	Noun string
+	// Shared is set if the tasks share one workdir, where results.json is not read.
+	Shared bool
+	// Failures, most first.
+	Failures []*volleyv1.FailureGroup
+	// LastLines divides Failures by what their tasks have printed.
+	LastLines LastLines
+	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
+	// job skips them.
+	FailedRecords []*volleyv1.Child
+	SkipsRecords  bool
+	// RanksRecords is set if Top and Ranked are about records instead of tasks.
+	RanksRecords bool
+	// Hint suggests a change to the job file that would fix the failures.
+	Hint string
+	// Files describes where the tasks have left files. If it is empty, no line is printed.
+	Files string
+	// Remarks on tasks that succeeded, most first.
+	Remarks []*volleyv1.FailureGroup
+	// Top are the best tasks by the job's metric, best first.
+	Top []*volleyv1.Child
+	// Ranked is the number of tasks with a value of the metric, or 0 if unknown.
+	Ranked uint64
+	// Reported lists the metrics that tasks did report, if none reported the job's metric.
+	Reported []string
+	// All lists every kind of failure and every remark, not only the first.
+	All   bool
+	Style render.Style
+	// Width cuts tables. 0: no limit.
+	Width int
+}
+
+// Elapsed is the time from the first start to the end, or to now.
+func Elapsed(j *volleyv1.Job, now time.Time) time.Duration {
+	switch {
+	case j.GetStartedAt() == 0:
+		return 0
+	case j.GetStoppedAt() == 0:
+		return max(0, now.Sub(time.UnixMilli(j.StartedAt)))
+	}
+	return time.Duration(max(0, j.StoppedAt-j.StartedAt)) * time.Millisecond
+}
+
+// Summary writes the end of a run: counts, times, failures, ranking, and what
+// to type next.
+func Summary(w io.Writer, r Report) error {
+	j, c := r.Job, r.Job.GetCounts()
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s  job %s  %s", r.Style.Bold(render.Clean(j.Name)), j.Id, r.Style.State(j.State))
+	if d := Elapsed(j, time.Now()); j.StartedAt > 0 {
+		if j.StoppedAt > 0 {
+			fmt.Fprintf(&b, " in %s", render.Duration(d))
+		} else {
+			fmt.Fprintf(&b, ", started %s ago", render.Duration(d))
+		}
+	}
+	b.WriteByte('\n')
+	if text := RecordsText(r); text != "" {
+		if fmt.Fprintf(&b, "  %s\n", text); r.Noun == "record" {
+			r.Noun = "task"
+		}
+	}
+	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
+	if text := Nodes(j); text != "" {
+		fmt.Fprintf(&b, "  %s\n", text)
+	}
+	if j.TaskMs > 0 {
+		fmt.Fprintf(&b, "  task time %s", render.Duration(time.Duration(j.TaskMs)*time.Millisecond))
+		if retried := int64(j.FinishedAttempts) - int64(executed(c)); retried > 0 {
+			fmt.Fprintf(&b, ", %s", render.Plural(retried, "attempt")+" repeated")
+		}
+		if j.LostAttempts > 0 && j.Interruptions == nil {
+			fmt.Fprintf(&b, ", %s lost with a node", render.Count(j.LostAttempts))
+		}
+		b.WriteByte('\n')
+	}
+	if text := Interruptions(j); text != "" {
+		fmt.Fprintf(&b, "  %s\n", text)
+	}
+	if by := j.GetCancelledBy(); by != "" {
+		fmt.Fprintf(&b, "  cancelled by %s\n", render.Clean(by))
+	}
+	if r.Files != "" {
+		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
+	}
+	// The table of failures says more than the reason of the whole job.
+	if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
+		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
+	}
+	if text := missingMetricHint(r); text != "" {
+		fmt.Fprintf(&b, "  %s\n", text)
+	}
+	if _, err := io.WriteString(w, b.String()); err != nil {
+		return err
+	}
+	if err := Remarks(w, r); err != nil {
+		return err
+	}
+	if err := Failures(w, r); err != nil {
+		return err
+	}
+	if err := FailedRecords(w, r); err != nil {
+		return err
+	}
+	return Ranking(w, r)
+}
+
+// Nodes describes the current or last attempt of a multi-node job: "attempt 2, 4 nodes with 8 ranks
+// each". Empty for other jobs, and before the first.
+func Nodes(j *volleyv1.Job) string {
+	if !j.GetMultiNode() || j.GetNodes() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("attempt %d, %s with %s each", max(j.GetGangAttempt(), 1), render.Plural(uint64(j.GetNodes()), "node"), render.Plural(uint64(max(j.GetRanksPerNode(), 1)), "rank"))
+}
+
+// Interruptions describes the work lost with machines and to other jobs: "interrupted 3 times by lost
+// machines: 4m12s of work was repeated (2.1 % of its task time)". It is empty if there was no interruption.
+func Interruptions(j *volleyv1.Job) string {
+	n := j.GetInterruptions()
+	if n.GetCount() == 0 {
+		return ""
+	}
+	var causes []string
+	if lost := n.GetCount() - n.GetPreempted(); lost == 1 {
+		causes = append(causes, "interrupted once by a lost machine")
+	} else if lost > 1 {
+		causes = append(causes, "interrupted "+render.Count(lost)+" times by lost machines")
+	}
+	if n.GetPreempted() == 1 {
+		causes = append(causes, "preempted once for job "+n.GetPreemptedFor())
+	} else if n.GetPreempted() > 1 {
+		causes = append(causes, "preempted "+render.Count(n.GetPreempted())+" times, last for job "+n.GetPreemptedFor())
+	}
+	text, again := strings.Join(causes, " and ")+": ", n.GetRepeatedMs()
+	if again == 0 {
+		return text + "no work was repeated"
+	}
+	text += render.Duration(time.Duration(again)*time.Millisecond) + " of work was repeated"
+	if share := 100 * float64(again) / float64(max(j.GetTaskMs(), again)); share >= 0.05 {
+		text += fmt.Sprintf(" (%.1f %% of its task time)", share)
+	}
+	if c := j.GetCost(); c.GetRepeated() > 0 {
+		text += fmt.Sprintf(", about %s of %s", render.Money(c.GetRepeated()), render.Money(c.GetTotal()))
+	}
+	return text
+}
+
+// Cost describes the cost of a job: "31.20", or "31.20 for 3h20m of 5h02m: the other nodes have no
+// price". It is empty if the cost is unknown.
+func Cost(j *volleyv1.Job) string {
+	c := j.GetCost()
+	if c == nil {
+		return ""
+	}
+	text := render.Money(c.GetTotal())
+	if priced, all := c.GetPricedMs(), int64(j.GetTaskMs()); priced < all-all/100 {
+		text += fmt.Sprintf(" for %s of %s: the other nodes have no price",
+			render.Duration(time.Duration(priced)*time.Millisecond), render.Duration(time.Duration(all)*time.Millisecond))
+	}
+	return text
+}
+
+func countsText(c *volleyv1.Counts) string {
+	var parts []string
+	add := func(n uint64, what string) {
+		if n > 0 {
+			parts = append(parts, render.Count(n)+" "+what)
+		}
+	}
+	ok := render.Count(c.GetSucceeded()) + " succeeded"
+	if c.GetSkipped() > 0 {
+		ok += fmt.Sprintf(" (%s done before)", render.Count(c.GetSkipped()))
+	}
+	parts = append(parts, ok)
+	add(c.GetFailed(), "failed")
+	add(c.GetRunning(), "running")
+	add(c.GetSubmitted()+c.GetPending()+c.GetRunnable()+c.GetStarting(), "waiting")
+	return strings.Join(parts, ", ")
+}
+
+// missingMetricHint says how to report the metric when no task did: without it a sweep
+// has no ranking, and nothing else says why.
+func missingMetricHint(r Report) string {
+	name := r.Job.GetMetric().GetName()
+	if name == "" || r.Job.Best != nil || len(r.Top) > 0 || r.Job.GetCounts().GetSucceeded() == 0 {
+		return ""
+	}
+	key, err := json.Marshal(name)
+	if err != nil {
+		return "" // a string always encodes
+	}
+	text := fmt.Sprintf("no task reported %s: write {%s: …} to results.json in the task's directory", name, key)
+	if len(r.Reported) > 0 {
+		text = fmt.Sprintf("no task reported %s: set `metric` to a value that they did report: %s", name, strings.Join(r.Reported, ", "))
+	} else if r.RanksRecords {
+		text = fmt.Sprintf("no record has a number for %s in its row", name)
+	} else if r.Shared {
+		text = fmt.Sprintf(`no task reported %s: write a line {"metrics": {%s: …}} to the socket VOLLEY_SOCKET (results.json is not read in a workdir that tasks share)`, name, key)
+	}
+	return r.Style.Yellow(render.Clean(text))
+}
+
+// Remarks writes the warnings about tasks that succeeded, with a command that shows one of them.
+func Remarks(w io.Writer, r Report) error {
+	const most = 3
+	var b strings.Builder
+	remarks := currentRemarks(r)
+	for i, g := range remarks {
+		if i == most && !r.All {
+			fmt.Fprintf(&b, "  and %s: volley why %s\n", render.Plural(len(remarks)-most, "more warning"), r.Job.Id)
+			break
+		}
+		fmt.Fprintf(&b, "  %s %s: %s", r.Style.Yellow("warning:"), render.Plural(g.Count, "task"), render.Clean(g.Reason))
+		if len(g.Examples) > 0 {
+			fmt.Fprintf(&b, " (volley show %s)", client.ChildRef(r.Job, g.Examples[0]))
+		}
+		b.WriteByte('\n')
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Failures writes the groups of failures with the command that shows one.
+func Failures(w io.Writer, r Report) error {
+	if len(r.Failures) == 0 {
+		return nil
+	}
+	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
+	const most = 10
+	groups := r.LastLines.split(mergeFailureGroups(r.Failures))
+	sortFailureRows(r.Job, groups)
+	for i, row := range groups {
+		g := row.failures
+		if i == most && !r.All {
+			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-most, r.Job.Id), "")
+			break
+		}
+		example := ""
+		if len(g.Examples) > 0 {
+			// A task without an exit code may never have run, and then has no logs.
+			verb := "show"
+			if g.ExitCode != nil && !r.Job.GetHidden() {
+				verb = "logs"
+			}
+			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
+		}
+		lines := row.reasonLines()
+		t.Add(render.Count(g.Count), lines[0], example)
+		t.Paint(0, r.Style.Red)
+		for _, line := range lines[1:] {
+			t.Add("", line)
+		}
+	}
+	if _, err := io.WriteString(w, "\n"); err != nil {
+		return err
+	}
+	if err := t.Write(w); err != nil || r.Hint == "" {
+		return err
+	}
+	_, err := fmt.Fprintf(w, "\n%s\n", render.Clean(r.Hint))
+	return err
+}
+
+// wrapReason breaks a long reason into lines: between its clauses if it can, so that a command in
+// it stays whole, else between words. It returns at least one line.
+func wrapReason(text string) (lines []string) {
+	const width = 120 // bytes, which are at least as many as the cells that they fill
+	for len(text) > width {
+		head := text[:width]
+		end := max(strings.LastIndex(head, ": "), strings.LastIndex(head, "; ")) + 1
+		if end < width/4 {
+			end = strings.LastIndexByte(head, ' ')
+		}
+		if end <= 0 { // one long word
+			if end = strings.IndexByte(text, ' '); end <= 0 {
+				break
+			}
+		}
+		lines, text = append(lines, text[:end]), text[end+1:]
+	}
+	return append(lines, text)
+}
+
+// mergeFailureGroups merges groups with the same text.
+func mergeFailureGroups(groups []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
+	var list []*volleyv1.FailureGroup
+	at := map[string]int{}
+	for _, g := range groups {
+		kind := FailureKind(g)
+		i, ok := at[kind]
+		if !ok {
+			at[kind] = len(list)
+			list = append(list, g)
+			continue
+		}
+		list[i] = &volleyv1.FailureGroup{
+			Count: list[i].Count + g.Count, StatusReason: g.StatusReason, Reason: list[i].Reason, ExitCode: list[i].ExitCode, Examples: list[i].Examples,
+		}
+	}
+	return list
+}
+
+// sortFailureRows sorts the largest groups first, but secondary failures last: fifty stopped tasks or ranks
+// must not hide the one that failed.
+func sortFailureRows(j *volleyv1.Job, rows []*lineGroup) {
+	place := func(g *lineGroup) int {
+		switch {
+		case IsSecondaryFailure(j, g.failures.GetStatusReason()):
+			return 2
+		case g.unread:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(rows, func(a, b *lineGroup) int {
+		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(b.failures.GetCount(), a.failures.GetCount()))
+	})
+}
+
+// IsSecondaryFailure reports whether a task with that status reason failed only because the job was stopped
+// or another rank failed.
+func IsSecondaryFailure(j *volleyv1.Job, statusReason string) bool {
+	return j.GetCancelled() && statusReason == j.GetStatusReason() || j.GetMultiNode() && isStoppedRank(statusReason)
+}
+
+// isStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
+func isStoppedRank(statusReason string) bool { return strings.HasPrefix(statusReason, "Stopped: ") }
+
+// Ranking writes the best tasks with their parameters.
+func Ranking(w io.Writer, r Report) error {
+	m := r.Job.GetMetric()
+	if m.GetName() == "" || len(r.Top) == 0 {
+		return nil
+	}
+	order := "lowest first"
+	if m.Goal == volleyv1.Goal_GOAL_MAX {
+		order = "highest first"
+	}
+	t := render.Table{Header: []string{"RANK", "INDEX", render.Clean(m.Name)}, Right: []bool{true, true, true}, Style: r.Style, MaxWidth: r.Width}
+	if r.Job.GetMultiNode() { // there a rank is a process
+		t.Header[0], t.Header[1] = "PLACE", "RANK"
+	}
+	points := make([]render.Object, len(r.Top))
+	var names []string
+	for i, c := range r.Top {
+		v, err := render.ParseJSON([]byte(c.Params))
+		if err != nil {
+			continue
+		}
+		points[i], _ = v.(render.Object)
+		for _, f := range points[i] {
+			if !slices.Contains(names, f.Name) {
+				names = append(names, f.Name)
+			}
+		}
+	}
+	for _, n := range names {
+		if n == m.Name { // prefixed as in `volley results`
+			t.Header[2], n = "output."+t.Header[2], "param."+n
+		}
+		t.Header = append(t.Header, render.Clean(n))
+		t.Right = append(t.Right, true)
+	}
+	for i, c := range r.Top {
+		value := ""
+		if c.Metric != nil {
+			value = render.Number(*c.Metric)
+		}
+		row := []string{strconv.Itoa(i + 1), strconv.FormatUint(c.Index, 10), value}
+		for _, n := range names {
+			v, ok := points[i].Get(n)
+			if !ok {
+				v = "-"
+			}
+			row = append(row, render.Short(v))
+		}
+		t.Add(row...)
+		if i == 0 {
+			t.Paint(2, r.Style.Green)
+		}
+	}
+	if _, err := fmt.Fprintf(w, "\nranked by %s, %s\n", render.Clean(m.Name), order); err != nil {
+		return err
+	}
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, rankingFooter(r))
+	return err
+}
+
+// rankingFooter reports what the ranking omits: the lower ranks, and tasks without a value.
+func rankingFooter(r Report) string {
+	var text string
+	if more := int64(r.Ranked) - int64(len(r.Top)); more > 0 {
+		text = fmt.Sprintf("and %s more: volley results %s --sort metric\n", render.Count(more), r.Job.Id)
+	}
+	// In a multi-node job one rank reports for all.
+	succeeded, noun := r.Job.GetCounts().GetSucceeded(), "task"
+	if r.RanksRecords {
+		succeeded, noun = r.Job.GetRecords().GetReused()+r.Job.GetRecords().GetDone(), "record"
+	}
+	if none := int64(succeeded) - int64(r.Ranked); none > 0 && r.Ranked > 0 && !r.Job.GetMultiNode() {
+		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, noun), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
+	}
+	return text
+}
+
+// FailureKind describes what the failures of a group have in common.
+func FailureKind(g *volleyv1.FailureGroup) string {
+	return FailureText(g.ExitCode, g.Reason, g.StatusReason)
+}
+
+// IsDefaultReason reports whether a status reason adds nothing to the exit code.
+func IsDefaultReason(statusReason string) bool {
+	return statusReason == "" || statusReason == why.Exited
+}
+
+// FailureText describes why an attempt failed.
+func FailureText(exit *int32, reason, statusReason string) string {
+	return render.Clean(why.Full(exit, reason, statusReason))
+}
+
+// Noun returns the word for a task of this job: point, shard, record, rank or task.
+func Noun(spec *volleyv1.JobSpec) string {
+	if spec.GetMultiNode() != nil {
+		return "rank"
+	}
+	switch k := spec.GetSpace().GetKind().(type) {
+	case *volleyv1.Space_Sweep:
+		return "point"
+	case *volleyv1.Space_Map:
+		if k.Map.GetServe() {
+			return "shard"
+		}
+		if k.Map.GetShard().GetBy() != nil {
+			if _, ok := k.Map.Shard.By.(*volleyv1.Shard_TargetMs); !ok {
+				return "shard"
+			}
+		}
+		return "record"
+	}
+	return "task"
+}

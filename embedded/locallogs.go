@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/output"
+)
+
+// errReaderStopped ends a read after the consumer has stopped iterating.
+var errReaderStopped = errors.New("enough")
+
+// localLogs reads the output of tasks from the worker's files, for when no worker runs.
+type localLogs struct {
+	dir    directory
+	client *client.Client
+
+	mu     sync.Mutex
+	reader *output.Reader // nil until the first read
+}
+
+func (l *localLogs) close() {
+	if l.reader != nil {
+		l.reader.Close()
+	}
+}
+
+func (l *localLogs) readJob(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+	d, err := l.client.Job(ctx, ref)
+	if err != nil {
+		return err
+	}
+	if d.Job.MultiNode && !ref.Child {
+		return l.readRanks(ctx, d.Job, req, yield)
+	}
+	if d.Child == nil {
+		return &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("job %s is an array: name one of its tasks, as in %s:0", ref.ID, ref.ID)}
+	}
+	return l.readTask(ctx, ref, d.Child, req, yield)
+}
+
+// readTask yields the output of a task whose attempts are known.
+func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+	attempt := req.Attempt
+	if n := len(c.Attempts); attempt == 0 && n > 0 {
+		attempt = c.Attempts[n-1].Attempt
+	}
+	// Use the API's messages, so that users see the same errors either way.
+	none := func(cause error) error {
+		e := &client.Error{Kind: client.NotFound, Op: "read logs", Err: cause}
+		switch {
+		case c.ReusedFrom != "":
+			e.Msg = fmt.Sprintf("%s was not run: its result was reused from job %s", ref, c.ReusedFrom)
+		case attempt > 0:
+			e.Msg = fmt.Sprintf("there is no output of %s, attempt %d", ref, attempt)
+			if i := slices.IndexFunc(c.Attempts, func(a *volleyv1.Attempt) bool { return a.Attempt == attempt }); i >= 0 && c.Attempts[i].ExitCode == nil && client.Terminal(c.State) {
+				e.Msg += ": " + why.Full(nil, c.Attempts[i].Reason, c.Attempts[i].StatusReason)
+			}
+		case client.Terminal(c.State):
+			e.Msg = fmt.Sprintf("%s ended without having started, so it has no output: %s", ref, c.StatusReason)
+		default:
+			e.Msg = fmt.Sprintf("%s has not started, so it has no output", ref)
+		}
+		return e
+	}
+	id, index := ref.ID, ref.Index
+	if c.ReusedFrom != "" {
+		if c.ReusedIndex == nil {
+			return none(nil)
+		}
+		id, index = c.ReusedFrom, *c.ReusedIndex // the task that made the result
+	}
+	job, err := strconv.ParseUint(id, 10, 64)
+	if err != nil || attempt == 0 {
+		return none(nil)
+	}
+	reader, err := l.openReader()
+	if errors.Is(err, fs.ErrNotExist) {
+		return none(nil)
+	}
+	if err != nil {
+		return fmt.Errorf("read logs of %s: %w", ref, err)
+	}
+	key := output.Ref{Job: job, Index: index, Attempt: attempt}
+	for i, s := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDOUT, volleyv1.LogStream_LOG_STREAM_STDERR} {
+		if len(req.Streams) > 0 && !slices.Contains(req.Streams, s) {
+			continue
+		}
+		from := -req.TailBytes
+		for _, p := range req.After {
+			if p.Stream == s && p.Attempt == attempt {
+				from = p.Bytes
+			}
+		}
+		err := reader.Read(key, []output.Stream{output.Stdout, output.Stderr}[i], from, func(p []byte, position int64) error {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if !yield(&volleyv1.ReadLogsResponse{Stream: s, Data: p, Index: ref.Index, Attempt: attempt, Position: position}, nil) {
+				return errReaderStopped
+			}
+			return nil
+		})
+		if errors.Is(err, output.ErrNotFound) {
+			return none(err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openReader returns the reader of the directory's output. One serves all tasks, because the index
+// covers all jobs.
+func (l *localLogs) openReader() (*output.Reader, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reader == nil {
+		r, err := output.OpenReader(filepath.Join(l.dir.path("worker"), "output"))
+		if err != nil {
+			return nil, err
+		}
+		l.reader = r
+	}
+	return l.reader, nil
+}
+
+// readRanks yields the output of one rank after the other.
+func (l *localLogs) readRanks(ctx context.Context, j *volleyv1.Job, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+	var none error
+	some := false
+	for i := range j.Size {
+		one := proto.CloneOf(req)
+		one.After = nil
+		for _, p := range req.After {
+			if p.Index == i {
+				one.After = append(one.After, p)
+			}
+		}
+		switch err := l.readJob(ctx, client.ChildRef(j, i), one, yield); {
+		case err == nil:
+			some = true
+		case client.Kind(err) != client.NotFound:
+			return err
+		case none == nil:
+			none = err
+		}
+	}
+	if some {
+		return nil // ranks that have not started are not an error if others have
+	}
+	return none
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/worker"
+)
+
+// owner is the coordinator of this process.
+type owner struct {
+	srv  *coordinator.Server
+	lock *dirlock.Lock
+	done chan struct{}
+	// listen is Config.Listen. If it is set, other workers may join.
+	listen string
+}
+
+// startOwner starts the coordinator and the worker in this process, which holds the lock.
+func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) (in *Instance, err error) {
+	if c.Token == "" {
+		c.Token = credential.Generate()
+	}
+	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker}
+	socket, listen := d.path("socket"), c.Listen
+	if len(socket) > maxSocketPath {
+		socket = ""
+		if listen == "" {
+			listen = "127.0.0.1:0"
+		}
+	} else if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("state directory: %w", err)
+	}
+	srv, err := coordinator.Open(ctx, coordinator.Config{
+		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
+		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs,
+	})
+	if err != nil {
+		return nil, &Error{What: "the coordinator cannot start", Err: err}
+	}
+	ep.Addr = srv.Addr()
+	if socket != "" {
+		ep.Addr = "unix:" + socket
+	}
+	cl := client.New(srv.Conn())
+	in = &Instance{
+		dir: d, client: cl, logs: localLogs{dir: d, client: cl}, endpoint: ep, firstFailure: newFirstFailure(),
+		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen},
+	}
+	go in.owner.watch(in.fail)
+	// Create the agent first, without starting it: the results that a killed owner's worker has
+	// left must be recorded before any job is planned.
+	var agent *worker.Agent
+	if c.Worker {
+		dial := func(context.Context) (grpc.ClientConnInterface, io.Closer, error) { return srv.Conn(), nil, nil }
+		config := workerConfig(d, c, dial)
+		config.Unneeded = func(jobs []uint64) []uint64 { return srv.Unneeded(context.WithoutCancel(ctx), jobs) }
+		if agent, err = newAgent(ctx, config); err != nil {
+			return nil, errors.Join(err, in.Close())
+		}
+	}
+	if c.Before != nil {
+		if err := c.Before(ctx, in.client); err != nil {
+			if agent != nil {
+				err = errors.Join(err, agent.Close())
+			}
+			return nil, errors.Join(err, in.Close())
+		}
+	}
+	if agent != nil {
+		in.worker = startWorker(agent, in.fail)
+	}
+	// Write the endpoint last, so that a process that reads it finds everything ready.
+	if err := d.writeEndpoint(ep); err != nil {
+		return nil, errors.Join(err, in.Close())
+	}
+	return in, nil
+}
+
+// watch reports an error that has ended the coordinator.
+func (o *owner) watch(fail func(what string, err error)) {
+	select {
+	case err := <-o.srv.Err():
+		if err != nil {
+			fail("the coordinator has stopped", err)
+		}
+	case <-o.lock.Lost():
+		fail("", o.lock.Check())
+	case <-o.done:
+	}
+}
+
+// close removes the endpoint before it stops the server, so that no process joins meanwhile. With
+// tasksGoOn it leaves the owners of files alone, because root's tasks still use them.
+func (o *owner) close(d directory, tasksGoOn bool) error {
+	close(o.done)
+	if o.lock.Check() != nil { // the files are the next owner's
+		return errors.Join(o.srv.Close(), o.lock.Release())
+	}
+	err := os.Remove(d.path("endpoint.json"))
+	if errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	err = errors.Join(err, o.srv.Close())
+	if !tasksGoOn {
+		d.chownToOwner()
+	}
+	// Unlock last: the next owner opens the same journal.
+	return errors.Join(err, o.lock.Release())
+}

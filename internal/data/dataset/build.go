@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Limits of BuildOptions, and their defaults.
+const (
+	maxCopyBytes   = 64 << 20
+	maxHashedBytes = 1 << 30
+	maxHashedFiles = 200_000
+)
+
+// maxShardSizes bounds how often the number of records changes from one shard to the next, and so the
+// layout to a few MiB. Shards small enough to need more are better defined by rows.
+const maxShardSizes = 1 << 20
+
+// BuildOptions has what a Map does not say about a table, since the index keeps its effect. It also lowers
+// limits: zero is the default; with a negative value nothing is within the limit.
+type BuildOptions struct {
+	Head table.Head
+	// Sheet is table.Options.Sheet.
+	Sheet string
+	// Partitions: directories such as year=2024 give the rows of their files a field.
+	Partitions bool
+
+	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
+	CopyBytes int64
+	// HashBytes and HashFiles bound all files of a map over files that are identified by their content.
+	// Default: 1 GiB and 200,000.
+	HashBytes, HashFiles int64
+}
+
+func limitOr(value, limit int64) int64 {
+	if value == 0 {
+		return limit
+	}
+	return min(value, limit)
+}
+
+// Build reads the data set that m.Over names, relative to dir, and sets m.Data and m.Format. It blocks
+// until all is read or ctx ends. The caller closes the result.
+//
+// Without m.Format a pattern is FILES, however many files it matches: a job must not change its meaning
+// when all but one are gone. One file is a table, of lines unless its name or m.Delimiter says otherwise.
+// With the format of a table, a pattern is the records of all its files. A bad record is an error here,
+// with file and line, not in the middle of the job.
+func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ *Built, err error) {
+	if err := sharding.CheckShard(m.GetShard()); err != nil {
+		return nil, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, fmt.Errorf("build the data set: %w", err)
+	}
+	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}}
+	pattern, err := b.list()
+	if err != nil {
+		return nil, err
+	}
+	if b.found.n == 0 {
+		return nil, overError(m.GetOver(), "only names that begin with _ match, which are left out of a table unless the pattern has the _ too")
+	}
+	options, isTable, err := tableOptions(m, o, pattern)
+	if err != nil {
+		return nil, err
+	}
+	if b.blobs, err = newBlobFile(); err != nil {
+		return nil, err
+	}
+	if err := b.build(options, isTable); err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("read %s: %w", m.GetOver(), context.Cause(ctx))
+		}
+		return nil, errors.Join(err, b.blobs.f.Close())
+	}
+	m.Data, m.Format = b.data, volleyv1.MapFormat_MAP_FORMAT_FILES
+	if isTable {
+		m.Format = mapFormats[b.index.dialects[0].Format]
+	}
+	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings}, nil
+}
+
+// tableOptions says how the files are read. isTable is false if they are the records.
+func tableOptions(m *volleyv1.Map, more BuildOptions, pattern bool) (o table.Options, isTable bool, err error) {
+	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], m.GetFormat())), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding(), Head: more.Head, Sheet: more.Sheet}
+	const noTable = "each file is a record, and is not read as a table; write `format: csv` for the rows of all files"
+	switch isTable = m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES && (o.Format != table.Auto || !pattern); {
+	case isTable && o.Format < 0:
+		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet, xlsx or files", Offset: -1}
+	case !isTable && o.Delimiter != "":
+		err = &sharding.Error{Path: "map.delimiter", Value: o.Delimiter, Msg: noTable, Offset: -1}
+	case !isTable && o.Encoding != "":
+		err = &sharding.Error{Path: "map.encoding", Value: o.Encoding, Msg: noTable, Offset: -1}
+	case !isTable && o.Head.NoHeader:
+		err = &sharding.Error{Path: "map.header", Msg: noTable, Offset: -1}
+	case !isTable && o.Head.Skip > 0:
+		err = &sharding.Error{Path: "map.skip", Msg: noTable, Offset: -1}
+	case !isTable && o.Sheet != "":
+		err = &sharding.Error{Path: "map.sheet", Value: o.Sheet, Msg: "each file is a record, and is not read as a table; write `format: xlsx` for the rows of all files", Offset: -1}
+	case !isTable && more.Partitions:
+		err = &sharding.Error{Path: "map.partitions", Msg: noTable, Offset: -1}
+	}
+	return o, isTable, err
+}
+
+// builder holds what one call of Build has found so far.
+type builder struct {
+	ctx context.Context // lives for one call of Build
+	m   *volleyv1.Map
+	o   BuildOptions
+
+	at    location
+	found fileList
+	bytes int64 // of all files
+
+	blobs  *blobFile
+	index  index
+	data   *volleyv1.DataSet
+	layout sharding.LayoutBuilder
+	// bySize cuts shards while records are read. nil: shards do not depend on sizes.
+	bySize *ShardCutter
+
+	warnings []table.Warning
+}
+
+// list finds the files. pattern is false if `over` is the name of one.
+func (b *builder) list() (pattern bool, err error) {
+	over := b.m.GetOver()
+	format, isMarker := b.m.GetFormat(), markerFilter(b.at.dir, over)
+	hasRows := format != volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && format != volleyv1.MapFormat_MAP_FORMAT_FILES
+	add := func(f listedFile) {
+		isLock := format == volleyv1.MapFormat_MAP_FORMAT_XLSX && strings.HasPrefix(filepath.Base(f.name), "~$") // of a workbook that is open in Excel
+		if hasRows && isMarker(f.name) || isLock {
+			return
+		}
+		b.found.add(f)
+		b.bytes += f.size
+	}
+	if remote.IsURL(over) {
+		objects, err := remote.List(b.ctx, over)
+		if err != nil {
+			return false, overError(over, "%v", err)
+		}
+		for _, o := range objects {
+			add(listedFile{name: o.Key, size: o.Size, modTime: o.Modified.UnixNano(), etag: o.ETag})
+		}
+		b.at.bucketURL = strings.TrimSuffix(objects[0].URL, objects[0].Key)
+		return objects[0].URL != over, nil
+	}
+	found, err := sharding.SearchFiles(b.ctx, b.at.dir, over)
+	for _, f := range found.Files {
+		add(listedFile{name: f.Name(b.at.dir), size: f.Size, modTime: f.ModTime})
+	}
+	for _, link := range found.DeadLinks[:min(len(found.DeadLinks), maxWarnings)] {
+		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
+			Name: sharding.FoundFile{Path: link}.Name(b.at.dir), Msg: "this link leads nowhere, and is left out", Hint: "remove it, or restore its target",
+		}})
+	}
+	return found.IsPattern, err
+}
+
+func (b *builder) build(options table.Options, isTable bool) (err error) {
+	b.index.bucketURL = b.at.bucketURL
+	if b.m.GetShard().GetBytes() > 0 {
+		b.bySize = NewShardCutter(b.m, 0, &b.layout)
+	}
+	if isTable {
+		err = (&tableScanner{builder: b, options: options}).scanAll()
+	} else {
+		err = b.addFiles()
+	}
+	if err != nil {
+		return err
+	}
+	if len(b.index.files.data) > maxBlobInMemory/2 {
+		return overError(b.m.GetOver(), "the names of %d files take more than %d MiB; map over a part of them", b.index.files.n, maxBlobInMemory/2>>20)
+	}
+	if b.data.Index, err = b.blobs.put(b.index.encode()...); err != nil {
+		return err
+	}
+	if b.at.bucketURL == "" && len(b.data.GetCopies()) == 0 {
+		b.data.SharedPath = b.at.path(b.index.files.at(0))
+		for !utf8.ValidString(b.data.GetSharedPath()) { // a string of the API cannot hold it
+			b.data.SharedPath = filepath.Dir(b.data.GetSharedPath())
+		}
+	}
+	b.data.Tasks = b.data.GetRecords()
+	if !HasShards(b.m) {
+		return nil
+	}
+	if b.bySize == nil {
+		NewShardCutter(b.m, b.data.GetRecords(), &b.layout).AddRun(sharding.Run{Count: b.data.GetRecords()})
+	}
+	layout := b.layout.Layout()
+	b.data.Tasks = layout.Tasks()
+	b.data.Layout, err = b.blobs.put(layout.Encode())
+	return err
+}
+
+// countRecord adds the next record to the total and to the shards.
+func (b *builder) countRecord(size uint32) error {
+	if b.data.Records == sharding.MaxRecords {
+		return overError(b.m.GetOver(), "more than %d records", uint64(sharding.MaxRecords))
+	}
+	if b.data.Records++; b.bySize == nil {
+		return nil
+	}
+	if b.bySize.Add(b.data.Records-1, size); b.bySize.changes > maxShardSizes {
+		return &sharding.Error{
+			Path: "map.shard.bytes", Value: strconv.FormatUint(b.bySize.bytes, 10), Offset: -1,
+			Msg: fmt.Sprintf("gives more than %d different shards; make the shards larger, or use rows", maxShardSizes),
+		}
+	}
+	return nil
+}
+
+// addFiles makes each file a record.
+func (b *builder) addFiles() error {
+	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
+	b.warnings = warnOfLFSPointers(b.at, &b.found)
+	var contents []uint64
+	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
+		var err error
+		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
+			return err
+		}
+	}
+	byContent, byStat := pieceWriter{blobs: b.blobs}, pieceWriter{blobs: b.blobs}
+	for i := range b.found.n {
+		f := b.found.at(i)
+		size := packSize(f.size)
+		err := errors.Join(b.countRecord(size), byStat.add(statIdentity(b.at, f), size))
+		if err == nil && contents != nil {
+			err = byContent.add(contents[i], size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := errors.Join(byContent.endPiece(), byStat.endPiece())
+	b.data.Identities, b.data.StatIdentities = byContent.pieces, byStat.pieces
+	if b.at.bucketURL != "" { // an ETag stands for the content
+		b.data.Identities, b.data.StatIdentities = byStat.pieces, nil
+	}
+	return err
+}

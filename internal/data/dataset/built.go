@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Built holds the blobs of a new data set until they are uploaded. It is a Blobs. Its methods are safe
+// for concurrent use, except AddToIdentities.
+type Built struct {
+	data     *volleyv1.DataSet
+	blobs    *blobFile
+	warnings []table.Warning
+}
+
+// Warnings returns some of those about the files of a table, no two with the same message.
+func (b *Built) Warnings() []table.Warning { return b.warnings }
+
+// Blob is a blob to upload.
+type Blob struct {
+	Digest []byte // SHA-256
+	// Content is valid until Built.Close.
+	Content *io.SectionReader
+}
+
+// Blobs returns the blobs that the data set names. b may be nil.
+func (b *Built) Blobs() []Blob {
+	if b == nil {
+		return nil
+	}
+	_, digests := BlobsOf(b.data)
+	list := make([]Blob, 0, len(digests))
+	for _, digest := range digests {
+		if content, err := b.content(digest); err == nil { // else the coordinator has put it into the spec
+			list = append(list, Blob{digest, content})
+		}
+	}
+	return list
+}
+
+func (b *Built) content(digest []byte) (*io.SectionReader, error) {
+	blob := b.blobs.byDigest[string(digest)]
+	if blob == nil {
+		return nil, fmt.Errorf("blob %x: %w", digest, os.ErrNotExist)
+	}
+	return io.NewSectionReader(blob, 0, blob.Size()), nil
+}
+
+// Open implements Blobs with a temporary copy.
+func (b *Built) Open(_ context.Context, digest []byte) (*os.File, error) {
+	content, err := b.content(digest)
+	if err != nil {
+		return nil, err
+	}
+	f, err := createUnlinked()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := io.Copy(io.NewOffsetWriter(f, 0), content); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// AddToIdentities makes more than their own content part of the identities of records, such as files
+// that tasks read beside them. extra has the bytes to add, by record.
+func (b *Built) AddToIdentities(ctx context.Context, extra map[uint64][]byte) error {
+	if len(extra) == 0 {
+		return nil
+	}
+	for _, pieces := range []*[]*volleyv1.IdentityPiece{&b.data.Identities, &b.data.StatIdentities} {
+		w, record := pieceWriter{blobs: b.blobs}, uint64(0)
+		for _, p := range *pieces {
+			ids, sizes, err := ReadPiece(ctx, b, p)
+			if err != nil {
+				return err
+			}
+			for i, id := range ids {
+				if more, ok := extra[record]; ok {
+					id = identityOf(append(binary.LittleEndian.AppendUint64([]byte{hashedExtra}, id), more...))
+				}
+				if err := w.add(id, sizes[i]); err != nil {
+					return err
+				}
+				record++
+			}
+		}
+		if err := w.endPiece(); err != nil {
+			return err
+		}
+		*pieces = w.pieces
+	}
+	return nil
+}
+
+// Close frees the temporary file. b may be nil.
+func (b *Built) Close() error {
+	if b == nil {
+		return nil
+	}
+	return b.blobs.f.Close()
+}

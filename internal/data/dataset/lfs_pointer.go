@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"bytes"
+	"os"
+
+	"github.com/volley-batch/volley/internal/data/table"
+)
+
+// warnOfLFSPointers warns if a local file is a pointer of Git LFS. It reads the first few that have the size of one.
+func warnOfLFSPointers(at location, files *fileList) []table.Warning {
+	const smallest, largest, mostReads = 120, 140, 16
+	for i, reads := 0, 0; i < files.n && reads < mostReads && at.bucketURL == ""; i++ {
+		f := files.at(i)
+		if f.size < smallest || f.size > largest {
+			continue
+		}
+		reads++
+		if content, _ := os.ReadFile(at.path(f)); bytes.HasPrefix(content, []byte(table.LFSPointer)) { // who needs the file names an error
+			return []table.Warning{{Error: table.Error{Name: f.name, Msg: "this is a pointer of Git LFS, and not the data", Hint: "fetch them with `git lfs pull`"}}}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Reader reads the records of a Set by their numbers. Successive records are the cheapest. It belongs to
+// one goroutine, and can be used on after an error.
+type Reader struct {
+	set       *Set
+	cursor    tableCursor
+	localPath func(record uint64) string
+	unchecked bool
+	// Scratch.
+	fields []table.Field
+	line   []byte
+}
+
+// Close closes the open file.
+func (r *Reader) Close() error { return r.cursor.close() }
+
+// SetLocalPath says where fetched objects lie. That is their `path`, and their line in WriteRecords.
+// Without it, or where it returns "", the URL is.
+func (r *Reader) SetLocalPath(localPath func(record uint64) string) { r.localPath = localPath }
+
+// SkipFileChecks makes records that are files readable even if the files have changed or are gone: for
+// listing results, where only their names matter.
+func (r *Reader) SkipFileChecks() { r.unchecked = true }
+
+func (r *Reader) checkRange(record uint64) error {
+	if record >= r.set.Records() {
+		return fmt.Errorf("record %d: the data set has %d", record, r.set.Records())
+	}
+	return nil
+}
+
+// file returns the values of fileColumns.
+func (r *Reader) file(record uint64) (values [3]string, err error) {
+	at, f := r.set.at, r.set.index.files.at(int(record))
+	var where string
+	if at.bucketURL == "" {
+		if where = at.path(f); !r.unchecked {
+			err = at.check(f)
+		}
+	} else if r.localPath != nil {
+		where = r.localPath(record)
+	}
+	if where == "" {
+		where = at.label(f)
+	}
+	base := path.Base(f.name)
+	stem := strings.TrimSuffix(base, path.Ext(base))
+	if stem == "" {
+		stem = base // ".profile"
+	}
+	return [3]string{where, f.name, stem}, err
+}
+
+// Point returns the parameters of a record. A key that a JSON record lacks, or whose value is null, is absent.
+// Those of a file are path (absolute), file (File.Name) and stem (the base name without its last extension).
+func (r *Reader) Point(record uint64) (sharding.Point, error) {
+	s := r.set
+	if err := r.checkRange(record); err != nil {
+		return sharding.Point{}, err
+	}
+	if s.isFiles() {
+		v, err := r.file(record)
+		if err != nil {
+			return sharding.Point{}, err
+		}
+		return s.names.Point([]sharding.Value{sharding.StringValue(v[0]), sharding.StringValue(v[1]), sharding.StringValue(v[2])}), nil
+	}
+	if err := r.readFields(record); err != nil {
+		return sharding.Point{}, err
+	}
+	if s.names == nil {
+		return r.pointWithOwnNames(record)
+	}
+	values := make([]sharding.Value, len(s.data.GetColumns()))
+	for i, f := range r.fields {
+		if i >= len(values) || s.data.GetColumns()[i] != f.Name {
+			var known bool
+			if i, known = s.columnOf[f.Name]; !known {
+				return sharding.Point{}, fmt.Errorf("%s: %.200q is not among the columns of the data set", r.Describe(record), f.Name)
+			}
+		}
+		values[i] = FieldValue(f)
+	}
+	return s.names.Point(values), nil
+}
+
+func (r *Reader) pointWithOwnNames(record uint64) (sharding.Point, error) {
+	columns, values := make([]string, len(r.fields)), make([]sharding.Value, len(r.fields))
+	for i, f := range r.fields {
+		columns[i], values[i] = strings.Clone(f.Name), FieldValue(f)
+	}
+	names, err := sharding.NewRecordNames(columns)
+	if err != nil {
+		return sharding.Point{}, fmt.Errorf("%s: %w", r.Describe(record), err)
+	}
+	return names.Point(values), nil
+}
+
+func (r *Reader) readFields(record uint64) error {
+	raw, err := r.cursor.read(record)
+	if err != nil {
+		return err
+	}
+	if r.fields, err = r.cursor.dialect.Fields(r.fields[:0], raw); err != nil {
+		return fmt.Errorf("%s: %w", r.Describe(record), err)
+	}
+	r.fields = appendMissing(r.fields, r.cursor.partitions)
+	return nil
+}
+
+// AppendJSON appends a record as a JSON object on one line, with the names of the header as keys.
+func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
+	if err := r.checkRange(record); err != nil {
+		return dst, err
+	}
+	if r.set.isFiles() {
+		v, err := r.file(record)
+		if err != nil {
+			return dst, err
+		}
+		for i, key := range [...]string{`{"path":`, `,"file":`, `,"stem":`} {
+			dst = sharding.StringValue(v[i]).AppendJSON(append(dst, key...))
+		}
+		return append(dst, '}'), nil
+	}
+	raw, err := r.cursor.read(record)
+	if err != nil {
+		return dst, err
+	}
+	out, err := r.cursor.dialect.AppendJSON(dst, raw)
+	if err != nil {
+		return dst, fmt.Errorf("%s: %w", r.Describe(record), err)
+	}
+	if len(r.cursor.partitions) == 0 {
+		return out, nil
+	}
+	return addMembers(out, len(dst), r.membersFor(raw)), nil
+}
+
+// membersFor returns what the directories of the open file add to one of its records, as appendMembers writes it.
+func (r *Reader) membersFor(raw []byte) []byte {
+	c := &r.cursor
+	mayHave := func(p table.Field) bool {
+		return bytes.Contains(raw, []byte(p.Name)) || bytes.IndexByte(raw, '\\') >= 0
+	}
+	if !hasObjects(c.dialect.Format) || !slices.ContainsFunc(c.partitions, mayHave) {
+		return c.members
+	}
+	r.fields, _ = c.dialect.Fields(r.fields[:0], raw) // Build has checked the record
+	own := len(r.fields)
+	r.fields = appendMissing(r.fields, c.partitions)
+	return appendMembers(nil, r.fields[own:])
+}
+
+// WriteRecords writes records as a file of the data set's format, in UTF-8 with "\n" and uncompressed:
+// lines, CSV or TSV with the header if they have one, JSON lines (also for JSON lists and Parquet), or the paths of files.
+func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
+	out := bufio.NewWriterSize(w, 32<<10)
+	writeLine := func(line []byte) error {
+		_, _ = out.Write(line) // the next call returns the error too
+		return out.WriteByte('\n')
+	}
+	var err error
+	if d := r.set.index.dialects; !r.set.isFiles() && d[0].Header() != nil {
+		err = writeLine(r.headerLine())
+	}
+	for _, run := range records {
+		for record := run.First; record < run.End() && err == nil; record++ {
+			line, readErr := r.lineOf(record)
+			if readErr != nil {
+				return readErr
+			}
+			err = writeLine(line)
+		}
+	}
+	if err := out.Flush(); err != nil {
+		return fmt.Errorf("write records: %w", err)
+	}
+	return nil
+}
+
+// headerLine returns the header as WriteRecords writes it.
+func (r *Reader) headerLine() []byte {
+	first := &r.set.index.dialects[0]
+	if len(r.set.index.partitions) == 0 {
+		return first.AppendStandard(nil, first.Header())
+	}
+	var names []table.Field
+	for _, name := range r.set.data.GetColumns() {
+		names = append(names, table.Field{Value: []byte(name)})
+	}
+	return appendRow(nil, names, cmp.Or(first.Delimiter(), ','))
+}
+
+// lineOf returns a record as WriteRecords writes it.
+func (r *Reader) lineOf(record uint64) ([]byte, error) {
+	if err := r.checkRange(record); err != nil {
+		return nil, err
+	}
+	if r.set.isFiles() {
+		v, err := r.file(record)
+		if r.line = append(r.line[:0], v[0]...); err == nil && bytes.IndexByte(r.line, '\n') >= 0 {
+			err = overError(v[1], "the name of this file has a line end: it cannot be one line of a list")
+		}
+		return r.line, err
+	}
+	raw, err := r.cursor.read(record)
+	first := &r.set.index.dialects[0]
+	partitions := len(r.cursor.partitions)
+	if err == nil && partitions > 0 && hasObjects(first.Format) {
+		r.line = addMembers(append(r.line[:0], raw...), 0, r.membersFor(raw))
+		return r.line, nil
+	}
+	if err != nil || !isDelimited(first.Format) {
+		return raw, err
+	}
+	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() && partitions == 0 {
+		r.line = d.AppendStandard(r.line[:0], raw)
+		return r.line, nil
+	}
+	// The header is the first file's, so its delimiter counts.
+	if err := r.readFields(record); err != nil {
+		return nil, err
+	}
+	for partitions > 0 && len(r.fields) < len(r.set.data.GetColumns()) { // another file has values in a column without a name
+		r.fields = slices.Insert(r.fields, len(r.fields)-partitions, table.Field{})
+	}
+	r.line = appendRow(r.line[:0], r.fields, cmp.Or(first.Delimiter(), ','))
+	return r.line, nil
+}
+
+// Describe names a record for a message: "img/x.jpg", "d.csv:17". It may read the table.
+func (r *Reader) Describe(record uint64) string {
+	s := r.set
+	switch {
+	case record >= s.Records():
+		return fmt.Sprintf("record %d", record)
+	case s.isFiles():
+		return s.at.label(s.index.files.at(int(record)))
+	}
+	if _, err := r.cursor.read(record); err == nil {
+		return fmt.Sprintf("%s:%d", r.cursor.label, r.cursor.r.Line())
+	}
+	file := s.index.fileOf(record)
+	return fmt.Sprintf("%s, record %d", s.at.label(s.index.files.at(file)), record-s.index.tables[file].first+1)
+}

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+const (
+	// maxObjects bounds the objects of one map, as for files.
+	maxObjects = 1 << 24
+	// maxPattern is in bytes. Keys have at most 1024.
+	maxPattern = 4096
+)
+
+// storeQuery is how the URL of a worker's --store names a server.
+var storeQuery = lazyregexp.New(`\?(endpoint|region|path_style)=`)
+
+// List returns the objects that s3://BUCKET/PATTERN matches, at least one, in the order of their keys.
+// A key that exists wins over its reading as a pattern: then the one object has pattern as its URL.
+// The markers that consoles make for folders are left out.
+func List(ctx context.Context, pattern string) ([]Object, error) {
+	bucket, key, err := splitURL(pattern)
+	switch {
+	case storeQuery.MatchString(pattern):
+		return nil, errors.New("the URL of a map's data has no query: set AWS_ENDPOINT_URL_S3 and AWS_REGION instead")
+	case err != nil:
+		return nil, err
+	case len(key) > maxPattern:
+		return nil, fmt.Errorf("the pattern has more than %d bytes", maxPattern)
+	case key == "" || strings.HasSuffix(key, "/"):
+		return nil, folderError(pattern)
+	}
+	c := clientOf(ctx)
+	var objects []Object
+	if strings.ContainsAny(key, wildcards) {
+		objects, err = findMatches(ctx, c, bucket, key)
+	} else {
+		objects, err = findKey(ctx, c, bucket, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range objects {
+		if !isSingleETag(o.ETag) {
+			return nil, fmt.Errorf("the server has no ETag for %s, so changes to it could not be noticed; upload it through S3", o.URL)
+		}
+	}
+	// Directory buckets, and servers on a file system, list in another order.
+	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Key, b.Key) })
+	return objects, nil
+}
+
+func folderError(url string) error {
+	url = strings.TrimSuffix(url, "/")
+	return fmt.Errorf("this is a folder; write %q for its objects or %q to include subfolders", url+"/*", url+"/**")
+}
+
+// findKey finds one object without listing, which a public bucket may not allow.
+func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, error) {
+	o := Object{URL: scheme + bucket + "/" + key, Key: key}
+	headErr := c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
+		out, err := api.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key}, inRegion)
+		if err == nil {
+			o.ETag, o.Size, o.Modified = unquoteETag(aws.ToString(out.ETag)), aws.ToInt64(out.ContentLength), aws.ToTime(out.LastModified)
+		}
+		return err
+	})
+	if headErr == nil {
+		return []Object{o}, nil
+	}
+	missing := errors.Is(headErr, objstore.ErrNotFound)
+	if !missing && !errors.Is(headErr, objstore.ErrDenied) {
+		return nil, headErr
+	}
+	// The answer to HEAD has no body, so it does not say what is missing or wrong.
+	folder := false
+	err := listPrefix(ctx, c, bucket, key+"/", false, func(Object) bool {
+		folder = true
+		return false
+	})
+	switch {
+	case err != nil && (!missing || errors.Is(err, objstore.ErrNoBucket)):
+		return nil, err
+	case folder:
+		return nil, folderError(o.URL)
+	case missing:
+		return nil, fmt.Errorf("no such object in bucket %s", bucket)
+	}
+	return nil, headErr
+}
+
+func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object, error) {
+	p, err := parsePattern(text)
+	if err != nil {
+		if literal, keyErr := findKey(ctx, c, bucket, text); keyErr == nil {
+			return literal, nil
+		}
+		return nil, err
+	}
+	var objects, withBraces []Object
+	var other string // a key that does not match
+	err = listPrefix(ctx, c, bucket, p.prefix, p.flat, func(o Object) bool {
+		switch expanded, verbatim := p.match(o.Key); {
+		case o.Key == text:
+			objects, withBraces = []Object{o}, nil
+			return false
+		case o.Size == 0 && strings.HasSuffix(o.Key, "_$folder$"), strings.HasSuffix(o.Key, "/"):
+		case verbatim:
+			withBraces = append(withBraces, o)
+		case expanded:
+			objects = append(objects, o)
+		case other == "" || o.Key < other:
+			other = o.Key
+		}
+		return max(len(objects), len(withBraces)) <= maxObjects
+	})
+	if errors.Is(err, objstore.ErrDenied) { // reading a key such as why?.csv needs no permission to list
+		if literal, keyErr := findKey(ctx, c, bucket, text); keyErr == nil {
+			return literal, nil
+		}
+	}
+	if len(withBraces) > 0 && len(objects) <= maxObjects {
+		objects = withBraces // as for files, braces are text if something matches that way
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(objects) > maxObjects:
+		return nil, fmt.Errorf("more than %d objects match", maxObjects)
+	case len(objects) > 0:
+		return objects, nil
+	case other == "" && p.flat:
+		// It only improves the message.
+		_ = listPrefix(ctx, c, bucket, p.prefix, false, func(o Object) bool {
+			other = o.Key
+			return strings.HasSuffix(other, "/")
+		})
+	}
+	if other == "" {
+		return nil, fmt.Errorf("no object matches this pattern: bucket %s has no key that begins with %q", bucket, p.prefix)
+	}
+	return nil, fmt.Errorf("no object matches this pattern; bucket %s has keys such as %q", bucket, other)
+}

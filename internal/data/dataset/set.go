@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Set is the data set of a job. It is immutable and safe for concurrent use.
+type Set struct {
+	data   *volleyv1.DataSet
+	blobs  Blobs
+	at     location
+	index  *index
+	layout *sharding.Layout
+	// names are those of data.Columns; nil if the columns are open.
+	names *sharding.RecordNames
+	// columnOf has the position of each of data.Columns.
+	columnOf map[string]int
+}
+
+// Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
+// and opens no file of the data.
+func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error) {
+	data := spec.GetSpace().GetMap().GetData()
+	if data == nil {
+		return nil, errors.New("the job has no data set")
+	}
+	b, err := readBlob(ctx, blobs, data.GetIndex(), "index")
+	if err != nil {
+		return nil, err
+	}
+	s := &Set{data: data, blobs: blobs, columnOf: map[string]int{}}
+	if s.index, err = parseIndex(b, len(data.GetCopies())); err != nil {
+		return nil, err
+	}
+	if s.index.records() != data.GetRecords() {
+		return nil, fmt.Errorf("the data set has %d records, and its index %d", data.GetRecords(), s.index.records())
+	}
+	s.at = location{dir: spec.GetSubmitDir(), bucketURL: s.index.bucketURL}
+	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
+		return nil, err
+	}
+	if len(s.index.partitions) > len(data.GetColumns()) {
+		return nil, errIndex
+	}
+	if data.GetOpenColumns() && !s.isFiles() {
+		return s, nil
+	}
+	columns := data.GetColumns()
+	if s.isFiles() {
+		columns = fileColumns
+	}
+	for i, name := range columns {
+		s.columnOf[name] = i
+	}
+	if s.names, err = sharding.NewRecordNames(columns); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// ReadLayout reads which records each task of a data set has.
+func ReadLayout(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*sharding.Layout, error) {
+	layout := sharding.OneRecordEach(data.GetRecords())
+	if len(data.GetLayout()) > 0 {
+		b, err := readBlob(ctx, blobs, data.GetLayout(), "layout")
+		if err != nil {
+			return nil, err
+		}
+		if layout, err = sharding.ParseLayout(b); err != nil {
+			return nil, err
+		}
+	}
+	if layout.Records() != data.GetRecords() || layout.Tasks() != data.GetTasks() {
+		return nil, fmt.Errorf("the data set has %d records in %d tasks, and its layout %d in %d",
+			data.GetRecords(), data.GetTasks(), layout.Records(), layout.Tasks())
+	}
+	return layout, nil
+}
+
+func (s *Set) isFiles() bool { return len(s.index.tables) == 0 }
+
+// MissingPartition returns a directory of a table's files that has the form key=value, as in Hive, although no
+// column has that name; "" if there is none.
+func (s *Set) MissingPartition() string {
+	if s.isFiles() || s.data.GetOpenColumns() {
+		return ""
+	}
+	for i := range s.index.files.n {
+		for key, value := range partitionsOf(s.index.files.at(i).name) {
+			if !slices.Contains(s.data.GetColumns(), key) {
+				return key + "=" + value
+			}
+		}
+	}
+	return ""
+}
+
+// Layout says which records each task has.
+func (s *Set) Layout() *sharding.Layout { return s.layout }
+
+// Records is the number of records.
+func (s *Set) Records() uint64 { return s.data.GetRecords() }
+
+// IsRemote reports whether the records are objects in S3, which tasks need as local files.
+func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" }
+
+// NewReader returns a reader that works until ctx ends. It opens no file yet. In a compressed table it
+// can only read on or start again, so keep it for successive tasks.
+func (s *Set) NewReader(ctx context.Context) *Reader {
+	return &Reader{set: s, cursor: tableCursor{ctx: ctx, set: s}}
+}
+
+// RecordsName is the name for a file that Reader.WriteRecords writes.
+func (s *Set) RecordsName() string {
+	switch {
+	case s.isFiles() || s.index.dialects[0].Format == table.Lines:
+		return "records.txt"
+	case isDelimited(s.index.dialects[0].Format):
+		return "records.csv" // also with tabs: scripts know this name
+	}
+	return "records.jsonl"
+}
+
+// File is a record of a map over files.
+type File struct {
+	// Name is relative to the job file if the file is below it, else absolute. In S3 it is the key.
+	Name string
+	// Path is absolute; empty in S3.
+	Path string
+	// URL and ETag are set in S3.
+	URL, ETag string
+	Size      int64
+}
+
+// File returns a record of a map over files; false for a table, or if there is no such record.
+func (s *Set) File(record uint64) (File, bool) {
+	if !s.isFiles() || record >= s.Records() {
+		return File{}, false
+	}
+	f := s.index.files.at(int(record))
+	if s.IsRemote() {
+		return File{Name: f.name, URL: s.at.label(f), ETag: f.etag, Size: f.size}, true
+	}
+	return File{Name: f.name, Path: s.at.path(f), Size: f.size}, true
+}
+
+// HasFile reports whether the local file with this absolute path is a record.
+func (s *Set) HasFile(path string) bool {
+	if !s.isFiles() || s.IsRemote() {
+		return false
+	}
+	path = filepath.Clean(path)
+	pathOf := func(i int) string { return s.at.path(s.index.files.at(i)) }
+	i := sort.Search(s.index.files.n, func(i int) bool { return pathOf(i) >= path })
+	return i < s.index.files.n && pathOf(i) == path
+}
+
+// HasFilesOf reports whether a manifest has the same files, unchanged, and as many records in them.
+// digests are those of its shards, and may be empty.
+func (s *Set) HasFilesOf(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
+	same := m.Records() == s.Records() && s.isFiles() == (m.Format() == volleyv1.MapFormat_MAP_FORMAT_FILES)
+	n, sameTimes := 0, true
+	m.EachFile(func(path string, size, modTime int64) {
+		if same = same && n < s.index.files.n; same {
+			f := s.index.files.at(n)
+			same = f.name == path && f.size == size
+			if len(s.data.GetCopies()) == 0 {
+				sameTimes = sameTimes && f.modTime == modTime
+			} else { // the index has no time for a copy, but this machine may have the file
+				f.modTime = modTime
+				sameTimes = sameTimes && s.at.check(f) == nil
+			}
+		}
+		n++
+	})
+	if !same || n != s.index.files.n {
+		return false
+	}
+	return sameTimes || len(s.data.GetCopies()) > 0 && s.copiesMatch(ctx, m, shards, digests)
+}
+
+// copiesMatch reports whether the copies of a table have the content of a manifest's files.
+func (s *Set) copiesMatch(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
+	blobs := make([][]byte, len(s.data.GetCopies())) // at most maxCopyBytes in all
+	for n, digest := range s.data.GetCopies() {
+		var err error
+		if blobs[n], err = readBlob(ctx, s.blobs, digest, "copy"); err != nil {
+			return false
+		}
+	}
+	copies := map[string]io.ReaderAt{}
+	for n, t := range s.index.tables {
+		if t.copy == 0 {
+			return false
+		}
+		f := s.index.files.at(n)
+		copies[f.name] = io.NewSectionReader(bytes.NewReader(blobs[t.copy-1]), t.offset, f.size)
+	}
+	return sharding.MatchesCopies(m, shards, digests, copies)
+}

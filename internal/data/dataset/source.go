@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// overError returns an error about the data that `over` names. value is `over`, or the name of a file.
+func overError(value, format string, args ...any) error {
+	return &sharding.Error{Path: "map.over", Value: value, Msg: fmt.Sprintf(format, args...), Offset: -1}
+}
+
+// location says where listed files are.
+type location struct {
+	dir       string // absolute; relative names are below it
+	bucketURL string // see index
+}
+
+// path returns the absolute path of a local file.
+func (l location) path(f listedFile) string {
+	if filepath.IsAbs(f.name) {
+		return f.name
+	}
+	return filepath.Join(l.dir, f.name)
+}
+
+// label names a file in messages.
+func (l location) label(f listedFile) string { return l.bucketURL + f.name }
+
+// check returns an error if a local file is gone or has changed.
+func (l location) check(f listedFile) error {
+	info, err := os.Stat(l.path(f))
+	if err == nil {
+		return sharding.CheckUnchanged(info, f.name, f.size, f.modTime)
+	}
+	if elsewhere := sharding.NotOnThisNode(filepath.Dir(l.path(f))); elsewhere != nil {
+		return elsewhere
+	}
+	return &sharding.Error{Path: "map.over", Value: f.name, Msg: "cannot be read any more", Err: err, Offset: -1}
+}
+
+// open opens a file or an object. Reading fails once it has changed, or ctx has ended.
+func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser, error) {
+	if l.bucketURL != "" {
+		return remote.OpenObject(ctx, remote.Object{URL: l.label(f), Key: f.name, ETag: f.etag, Size: f.size, Modified: time.Unix(0, f.modTime)})
+	}
+	if err := l.check(f); err != nil { // first: a named pipe in its place would block Open
+		return nil, cmp.Or(sharding.NotOnThisNode(l.path(f)), err)
+	}
+	file, err := os.Open(l.path(f))
+	if err != nil {
+		return nil, &sharding.Error{Path: "map.over", Value: f.name, Msg: "cannot be read", Err: err, Offset: -1}
+	}
+	return &unchangedFile{ctx: ctx, f: file, want: f}, nil
+}
+
+// unchangedFile checks after each read that a file is as it was listed: a Reader may live for hours.
+type unchangedFile struct {
+	ctx  context.Context // of the Reader or of Build
+	f    *os.File
+	want listedFile
+}
+
+func (u *unchangedFile) ReadAt(p []byte, offset int64) (int, error) {
+	if u.ctx.Err() != nil {
+		return 0, context.Cause(u.ctx)
+	}
+	n, err := u.f.ReadAt(p, offset)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return n, err
+	}
+	info, changed := u.f.Stat()
+	if changed == nil {
+		changed = sharding.CheckUnchanged(info, u.want.name, u.want.size, u.want.modTime)
+	}
+	if changed != nil {
+		return 0, changed
+	}
+	return n, err
+}
+
+func (u *unchangedFile) Close() error { return u.f.Close() }
+
+// fileError makes sure that an error from reading a file names it.
+func fileError(label string, err error) error {
+	if named, ok := errors.AsType[*sharding.Error](err); ok {
+		return named
+	}
+	if _, ok := errors.AsType[*table.Error](err); ok {
+		return err
+	}
+	return &sharding.Error{Path: "map.over", Value: label, Msg: "cannot be read", Err: err, Offset: -1}
+}

@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// maxCopies bounds DataSet.copies. With more files, several share a blob.
+const maxCopies = 64
+
+// maxWarnings bounds Built.Warnings.
+const maxWarnings = 8
+
+// tableScanner reads all records of the tables of a data set, for Build.
+type tableScanner struct {
+	*builder
+	options table.Options
+	// areWorkbooks: the files are. Once they are copied, options are those of the copies.
+	areWorkbooks bool
+
+	identities identityQueue
+	marks      markList
+	keys       keySet
+	// dialects are the numbers of those in the index, by their encoded form.
+	dialects map[string]int
+	// The name and the format of the first file with records.
+	first  string
+	format table.Format
+	// header is the first row of the first file that has one. It gave data.Columns.
+	header     []byte
+	headerFrom string
+}
+
+// copiedFile is a file in a blob.
+type copiedFile struct {
+	copy         int // see tableFile
+	offset, size int64
+}
+
+func (s *tableScanner) scanAll() error {
+	s.identities.pieces.blobs, s.dialects = s.blobs, map[string]int{}
+	s.identities.hasher.givesParams = !sharding.HasManyRecords(s.m.GetShard()) && !s.m.GetServe()
+	if s.o.Partitions {
+		var err error
+		if s.index.partitions, err = findPartitions(s.at, &s.found); err != nil {
+			return err
+		}
+	}
+	copies, err := s.copyFiles()
+	if err != nil {
+		return err
+	}
+	if err := s.guessDelimiter(copies); err != nil {
+		return err
+	}
+	for i := range s.found.n {
+		if err := s.withFile(i, copies, s.scanFile); err != nil {
+			return err
+		}
+	}
+	switch over := s.m.GetOver(); {
+	case s.data.GetRecords() > 0:
+	case s.areWorkbooks:
+		return overError(over, "no records: the sheet has no row below a header")
+	case s.found.n > 1:
+		return overError(over, "no records: all %d files are empty", s.found.n)
+	case s.header != nil:
+		return overError(over, "no records: the file has a header and no rows")
+	case s.options.Head.Skip > 0:
+		return overError(over, "no records: nothing follows the lines that `skip` leaves out")
+	default:
+		return overError(over, "no records: the file is empty")
+	}
+	if hasObjects(s.format) {
+		s.data.Columns, s.data.OpenColumns = s.keys.names, s.keys.open
+	}
+	if err := s.addPartitionColumns(); err != nil {
+		return err
+	}
+	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
+		return overError(s.m.GetOver(), "%v", err)
+	}
+	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
+	s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
+	err = s.identities.pieces.endPiece()
+	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
+	return err
+}
+
+// addPartitionColumns adds the partitions to the columns. A record's own field counts, which in a table
+// of objects only some records may have.
+func (s *tableScanner) addPartitionColumns() error {
+	if len(s.index.partitions) > 0 && s.data.GetOpenColumns() {
+		return overError(s.m.GetOver(), "the records have too many different keys to add partitions to them")
+	}
+	isColumn := func(p partition) bool { return slices.Contains(s.data.GetColumns(), p.key) }
+	if !hasObjects(s.format) {
+		s.index.partitions = slices.DeleteFunc(s.index.partitions, isColumn)
+	}
+	for _, p := range s.index.partitions {
+		if !isColumn(p) {
+			s.data.Columns = append(s.data.Columns, p.key)
+		}
+	}
+	return nil
+}
+
+// copyFiles copies the files of a small table to blobs; for a large one it returns nil. Records are then
+// read from the copies, which so cannot differ from what was indexed. The copy of a workbook is its sheet
+// as JSON lines, so that no worker has to unpack it.
+func (s *tableScanner) copyFiles() ([]copiedFile, error) {
+	s.areWorkbooks = s.options.IsWorkbook(s.found.at(0).name) // several files have a format
+	if limit := limitOr(s.o.CopyBytes, maxCopyBytes); s.bytes > limit {
+		if s.areWorkbooks {
+			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
+		}
+		return nil, nil
+	}
+	copies := make([]copiedFile, s.found.n)
+	perBlob := (len(copies) + maxCopies - 1) / maxCopies
+	buf := make([]byte, min(s.bytes+1, 1<<20))
+	for i := range copies {
+		f := s.found.at(i)
+		copies[i] = copiedFile{copy: len(s.data.GetCopies()) + 1, offset: s.blobs.size - s.blobs.from}
+		content, err := s.at.open(s.ctx, f)
+		if err == nil {
+			if s.areWorkbooks {
+				copies[i].size, err = s.copySheet(table.Source{Name: s.at.label(f), Data: content, Size: f.size})
+			} else {
+				copies[i].size = f.size
+				_, err = io.CopyBuffer(s.blobs, io.NewSectionReader(content, 0, f.size), buf)
+			}
+			_ = content.Close() // opened for reading
+		}
+		if err != nil {
+			return nil, fileError(s.at.label(f), err)
+		}
+		if (i+1)%perBlob == 0 || i+1 == len(copies) {
+			s.data.Copies = append(s.data.Copies, s.blobs.endBlob())
+		}
+	}
+	if s.areWorkbooks {
+		s.options = table.Options{Format: table.JSONLines}
+	}
+	return copies, nil
+}
+
+// copySheet writes the records of a workbook to the current blob, and returns their size in bytes.
+func (s *tableScanner) copySheet(src table.Source) (int64, error) {
+	records, warnings, err := table.ReadSheet(src, s.options)
+	if err != nil {
+		return 0, err
+	}
+	s.addWarnings(warnings)
+	n, err := s.blobs.Write(records)
+	return int64(n), err
+}
+
+func (s *tableScanner) addWarnings(warnings []table.Warning) {
+	for _, w := range warnings {
+		if len(s.warnings) < maxWarnings && !slices.ContainsFunc(s.warnings, func(other table.Warning) bool { return other.Msg == w.Msg }) {
+			s.warnings = append(s.warnings, w)
+		}
+	}
+}
+
+// guessDelimiter chooses one delimiter for all files of a table without a header. Mostly the first file decides.
+func (s *tableScanner) guessDelimiter(copies []copiedFile) (err error) {
+	if !s.options.Head.NoHeader || s.options.Delimiter != "" || s.found.n == 1 {
+		return nil
+	}
+	var guess table.DelimiterGuess
+	for i, settled := 0, false; i < s.found.n && !settled; i++ {
+		if err := s.withFile(i, copies, func(src table.Source, _ listedFile, _ copiedFile) error {
+			settled = guess.Add(src, s.options)
+			return s.ctx.Err()
+		}); err != nil {
+			return err
+		}
+	}
+	s.options, err = guess.Apply(s.options)
+	return err
+}
+
+// withFile opens file i, or its copy if there are copies, for the time of a call of use.
+func (s *tableScanner) withFile(i int, copies []copiedFile, use func(table.Source, listedFile, copiedFile) error) error {
+	f := s.found.at(i)
+	src := table.Source{Name: s.at.label(f), Size: f.size}
+	var copied copiedFile
+	if copies != nil {
+		copied = copies[i]
+		f.size, src.Size = copied.size, copied.size
+		src.Data = io.NewSectionReader(s.blobs.byDigest[string(s.data.GetCopies()[copied.copy-1])], copied.offset, f.size)
+		f.modTime, f.etag = 0, "" // the same content gives the same index
+	} else {
+		content, err := s.at.open(s.ctx, f)
+		if err != nil {
+			return fileError(src.Name, err)
+		}
+		defer func() { _ = content.Close() }() // opened for reading
+		src.Data = content
+	}
+	if err := use(src, f, copied); err != nil {
+		return fileError(src.Name, err)
+	}
+	return nil
+}
+
+// scanFile adds the records of a file, and the file to the index if it has any.
+func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFile) error {
+	if f.size == 0 && s.options.Format == table.Parquet { // a part without rows, as in the other formats
+		return nil
+	}
+	r, err := table.Open(src, s.options)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = r.Close() }() // opened for reading
+	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
+	s.identities.beginFile(src.Name, r, s.index.partitions.fieldsOf(f.name, r.Dialect().Format))
+	if err := s.scanRecords(r); err != nil {
+		return err
+	}
+	if err := s.addColumns(src.Name, r); err != nil {
+		return err
+	}
+	s.addWarnings(r.Warnings())
+	if t.records = s.data.GetRecords() - t.first; t.records == 0 {
+		return nil
+	}
+	switch format := r.Dialect().Format; {
+	case s.first == "":
+		s.first, s.format = src.Name, format
+	case hasObjects(format) != hasObjects(s.format):
+		return &table.Error{Name: src.Name, Msg: fmt.Sprintf("its format is %s, and that of %s is %s", format, s.first, s.format)}
+	}
+	encoded := string(r.Dialect().Append(nil))
+	var known bool
+	if t.dialect, known = s.dialects[encoded]; !known {
+		t.dialect = len(s.index.dialects)
+		s.dialects[encoded], s.index.dialects = t.dialect, append(s.index.dialects, r.Dialect())
+	}
+	s.index.files.add(f)
+	s.index.tables = append(s.index.tables, t)
+	return nil
+}
+
+// addColumns adds the keys of a file that is read to its end, or compares its columns with those of the
+// first. An empty file has none.
+func (s *tableScanner) addColumns(name string, r *table.Reader) error {
+	d, columns, want := r.Dialect(), r.Columns(), s.data.GetColumns()
+	switch {
+	case d.Format == table.Parquet:
+		s.keys.add(columns, true)
+		return nil
+	case hasObjects(d.Format):
+		s.keys.add(r.Keys())
+		return nil
+	case len(columns) == 0, slices.Equal(columns, want):
+		return nil
+	case s.headerFrom == "":
+		s.header, s.headerFrom, s.data.Columns = d.Header(), name, slices.Clone(columns)
+		return nil
+	}
+	for c := range min(len(columns), len(want)) {
+		if columns[c] != want[c] {
+			return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("column %d is %.200q, in %s it is %.200q", c+1, columns[c], s.headerFrom, want[c])}
+		}
+	}
+	if s.header == nil || !bytes.Equal(d.Header(), s.header) {
+		return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("%d columns, %s has %d", len(columns), s.headerFrom, len(want))}
+	}
+	if len(columns) > len(want) { // one without a name has values in this file
+		s.data.Columns = slices.Clone(columns)
+	}
+	return nil
+}
+
+func (s *tableScanner) scanRecords(r *table.Reader) error {
+	s.marks.restart()
+	canSeek := r.CanSeek()
+	for {
+		position, marked := uint64(0), canSeek && s.marks.due()
+		if marked {
+			position = r.Mark()
+		}
+		record, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return s.identities.drain()
+		}
+		if err != nil {
+			return cmp.Or(s.identities.drain(), err) // the first bad record is named
+		}
+		if marked {
+			s.marks.add(mark{record: s.data.GetRecords(), position: position, line: r.Line()})
+		}
+		s.marks.passed(len(record))
+		if err := s.countRecord(sizeOf(record)); err != nil {
+			return err
+		}
+		if err := s.identities.add(record); err != nil {
+			return err
+		}
+		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {
+			return s.ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,528 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package objstore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/gofrs/flock"
+
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+)
+
+// Names that no key can have: "+" is not allowed in one.
+const (
+	tempFolder = "+tmp"
+	lockFolder = "+lock"
+)
+
+// staleAfter is how long a temporary file may go unmodified before its writer counts as dead. If the
+// writer is alive after all, its Put fails.
+const staleAfter = time.Hour
+
+// Dir is a directory as a store, on a local disk or shared by many machines. An object is
+// a plain file under its key, which other programs may read and copy.
+//
+// Several processes may use it at once. Over NFS, what another machine has just written may be missing
+// from a List, or a Get, for as long as the mount caches attributes (see lookupcache and actimeo in
+// nfs(5)). Conditions are evaluated on the server: by a hard link, or by reading the object under a
+// lock.
+type Dir struct {
+	root string
+	// link is os.Link; tests take it away, as some file systems do.
+	link  func(from, to string) error
+	gates [lockCount]chan struct{}
+}
+
+// OpenDir opens the store in a directory and removes stale temporary files. The directory must exist:
+// creating it would hide a missing mount.
+func OpenDir(root string) (*Dir, error) {
+	d, err := OpenDirAsIs(root)
+	if err == nil {
+		d.removeStaleTemps()
+	}
+	return d, err
+}
+
+// OpenDirAsIs is OpenDir for a reader: it removes nothing.
+func OpenDirAsIs(root string) (*Dir, error) {
+	root, err := filepath.Abs(root)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{root: root, link: os.Link}
+	for i := range d.gates {
+		d.gates[i] = make(chan struct{}, 1)
+	}
+	info, err := os.Stat(root)
+	if err != nil {
+		return nil, d.wrapError("open", "", err)
+	}
+	if !info.IsDir() {
+		return nil, fmt.Errorf("open %s: %w: it is not a directory", root, ErrNoBucket)
+	}
+	return d, nil
+}
+
+// removeStaleTemps removes stale temporary files. Errors are ignored, since they only cost space.
+func (d *Dir) removeStaleTemps() {
+	entries, err := os.ReadDir(filepath.Join(d.root, tempFolder))
+	if err != nil {
+		return
+	}
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > staleAfter {
+			os.Remove(filepath.Join(d.root, tempFolder, e.Name()))
+		}
+	}
+}
+
+// Get implements Store.
+func (d *Dir) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, Object, error) {
+	if err := CheckRange(key, offset); err != nil {
+		return nil, Object{}, err
+	}
+	f, err := os.Open(d.path(key))
+	if err != nil {
+		return nil, Object{}, d.wrapError("get", key, notFound(err))
+	}
+	b, obj, err := openBody(ctx, f, key, offset, n)
+	if err != nil {
+		f.Close()
+		return nil, Object{}, d.wrapError("get", key, err)
+	}
+	return b, obj, nil
+}
+
+func openBody(ctx context.Context, f *os.File, key string, offset, n int64) (io.ReadCloser, Object, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, Object{}, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, Object{}, ErrNotFound
+	}
+	obj := Object{Key: key, Size: info.Size(), Changed: info.ModTime()}
+	if offset == 0 && n < 0 {
+		if obj.Tag, err = readTag(ctx, f); err != nil {
+			return nil, Object{}, err
+		}
+	}
+	left := max(0, obj.Size-offset)
+	if n >= 0 {
+		left = min(left, n)
+	}
+	return &body{contextReader{ctx, io.NewSectionReader(f, offset, left)}, f, left}, obj, nil
+}
+
+// notFound maps a failed lookup to ErrNotFound. That includes a path through an object, such as a/b
+// where a is a file.
+func notFound(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return fmt.Errorf("%w (%w)", ErrNotFound, err)
+	}
+	return err
+}
+
+// readTag returns a file's tag, a checksum of its content. Inode, mtime and size would be cheaper but
+// can repeat: a counter written twice within one clock tick (a second on Lustre) may get its old inode
+// back at the same size. A version number would have to be stored beside the content, and be lost when
+// the files are copied.
+//
+// As in S3, identical content has the identical tag.
+func readTag(ctx context.Context, f *os.File) (string, error) {
+	sum := xxhash.New()
+	size, err := io.Copy(sum, contextReader{ctx, io.NewSectionReader(f, 0, 1<<62)})
+	return tag(sum, size), err
+}
+
+func tag(sum *xxhash.Digest, size int64) string { return fmt.Sprintf("%016x-%x", sum.Sum64(), size) }
+
+func (d *Dir) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+// wrapError wraps an error with the operation, the path and the kind of error.
+func (d *Dir) wrapError(op, key string, err error) error {
+	var kind error
+	switch {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		kind = ErrFull
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+		kind = ErrDenied
+	case errors.Is(err, fs.ErrNotExist):
+		if _, gone := os.Stat(d.root); errors.Is(gone, fs.ErrNotExist) {
+			return fmt.Errorf("%s %s: %w", op, d.path(key), ErrNoBucket)
+		}
+	}
+	if kind == nil {
+		return fmt.Errorf("%s %s: %w", op, d.path(key), err)
+	}
+	return fmt.Errorf("%s %s: %w (%w)", op, d.path(key), kind, err)
+}
+
+// contextReader checks its context before each read, so that a slow file server can be abandoned.
+type contextReader struct {
+	ctx context.Context
+	io.Reader
+}
+
+func (r contextReader) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(p)
+}
+
+// body is what Get returns.
+type body struct {
+	contextReader
+	io.Closer
+	left int64
+}
+
+// Read fails if the file was truncated meanwhile.
+func (b *body) Read(p []byte) (int, error) {
+	n, err := b.contextReader.Read(p)
+	b.left -= int64(n)
+	if errors.Is(err, io.EOF) && b.left > 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+var errKeyIsFolder = errors.New("one key is the folder of another, as a is of a/b, and a directory cannot hold both")
+
+// Put implements Store. The object is written to a temporary file, synced, and moved into place
+// atomically.
+func (d *Dir) Put(ctx context.Context, key string, body io.ReadSeeker, cond Condition) (Object, error) {
+	if err := errors.Join(CheckKey(key), cond.Check()); err != nil {
+		return Object{}, err
+	}
+	temp := filepath.Join(d.root, tempFolder, rand.Text())
+	defer os.Remove(temp)
+	obj, err := d.writeTemp(ctx, temp, body)
+	if err != nil {
+		return Object{}, d.wrapError("put", key, err)
+	}
+	obj.Key = key
+	path := d.path(key)
+	// A Delete removes folders that it has emptied, perhaps this one between two steps.
+	for range 100 {
+		if err = d.makeFolder(filepath.Dir(path)); err == nil {
+			err = d.moveIntoPlace(ctx, temp, key, cond)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	switch {
+	case err == nil:
+		err = syncFolder(filepath.Dir(path))
+	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrExist):
+		err = errKeyIsFolder
+	}
+	if err != nil {
+		return Object{}, d.wrapError("put", key, err)
+	}
+	return obj, nil
+}
+
+// writeTemp writes a temporary file, and makes it durable.
+func (d *Dir) writeTemp(ctx context.Context, temp string, body io.ReadSeeker) (obj Object, err error) {
+	if _, err := body.Seek(0, io.SeekStart); err != nil {
+		return Object{}, err
+	}
+	if err := mkdir(filepath.Dir(temp)); err != nil {
+		return Object{}, err
+	}
+	// Permissions follow the directory and the umask, as for any other file.
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return Object{}, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	sum := xxhash.New()
+	size, err := io.Copy(io.MultiWriter(f, sum), contextReader{ctx, body})
+	if err != nil {
+		return Object{}, err
+	}
+	return Object{Size: size, Tag: tag(sum, size)}, f.Sync()
+}
+
+// moveIntoPlace moves a staged file to its key, if the condition holds.
+func (d *Dir) moveIntoPlace(ctx context.Context, temp, key string, cond Condition) error {
+	path := d.path(key)
+	if cond.Absent {
+		// link fails atomically if the target exists, also over NFS, so write-once objects never wait
+		// for a lock.
+		err := d.link(temp, path)
+		if errors.Is(err, fs.ErrExist) {
+			return existsError(temp, path)
+		}
+		if !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EPERM) {
+			return err
+		}
+	}
+	unlock, err := d.lock(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	switch {
+	case cond.Absent: // the file system has no hard links
+		if _, err := os.Lstat(path); err == nil {
+			return existsError(temp, path)
+		}
+	case cond.Tag != "":
+		if err := checkTag(ctx, path, cond.Tag); err != nil {
+			return err
+		}
+	}
+	return os.Rename(temp, path)
+}
+
+// existsError returns the result of a create-only Put whose path exists.
+func existsError(temp, path string) error {
+	there, err := os.Stat(path)
+	if err != nil {
+		return ErrCondition // it existed a moment ago
+	}
+	if there.IsDir() {
+		return errKeyIsFolder
+	}
+	// The link succeeded, but the NFS reply was lost and the client retried.
+	if ours, err := os.Stat(temp); err == nil && os.SameFile(ours, there) {
+		return nil
+	}
+	return ErrCondition
+}
+
+// checkTag returns ErrCondition unless the file has the tag.
+func checkTag(ctx context.Context, path, want string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return ErrCondition
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	got, err := readTag(ctx, f)
+	if err == nil && got != want {
+		err = ErrCondition
+	}
+	return err
+}
+
+// makeFolder durably creates a folder and its parents, but never the root: see OpenDir.
+func (d *Dir) makeFolder(path string) error {
+	if path == d.root {
+		return nil
+	}
+	err := os.Mkdir(path, 0o777)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err := d.makeFolder(filepath.Dir(path)); err != nil {
+			return err
+		}
+		err = os.Mkdir(path, 0o777)
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return syncFolder(filepath.Dir(path))
+}
+
+// mkdir creates a folder unless it exists.
+func mkdir(path string) error {
+	if err := os.Mkdir(path, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// syncFolder syncs the entries of a folder.
+func syncFolder(path string) error {
+	err := atomicfile.SyncPath(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // whoever deleted the object has removed the folder
+	}
+	return err
+}
+
+// List implements Store.
+func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		if err := CheckPrefix(prefix); err != nil {
+			yield(Object{}, err)
+			return
+		}
+		if _, err := os.Stat(d.root); err != nil {
+			yield(Object{}, d.wrapError("list", prefix, err))
+			return
+		}
+		folder, _ := path.Split(prefix)
+		d.walk(ctx, folder, prefix, yield)
+	}
+}
+
+// walk lists one folder, "" or with a slash at its end, and those below it. It returns
+// false when the caller wants no more.
+func (d *Dir) walk(ctx context.Context, folder, prefix string, yield func(Object, error) bool) bool {
+	entries, err := os.ReadDir(d.path(folder))
+	if err == nil {
+		err = ctx.Err()
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return true // removed meanwhile, or never there
+	}
+	if err != nil {
+		yield(Object{}, d.wrapError("list", folder, err))
+		return false
+	}
+	names := make([]string, 0, len(entries))
+	byName := make(map[string]fs.DirEntry, len(entries))
+	for _, e := range entries {
+		name := folder + e.Name()
+		if CheckKey(name) != nil {
+			continue
+		}
+		if e.IsDir() {
+			name += "/" // sorts as it does in keys: a-b comes before a/b
+		}
+		names = append(names, name)
+		byName[name] = e
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		e := byName[name]
+		switch {
+		case e.IsDir():
+			if strings.HasPrefix(name, prefix) || strings.HasPrefix(prefix, name) {
+				if !d.walk(ctx, name, prefix, yield) {
+					return false
+				}
+			}
+		case e.Type().IsRegular() && strings.HasPrefix(name, prefix):
+			info, err := e.Info()
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				yield(Object{}, d.wrapError("list", name, err))
+				return false
+			}
+			if !yield(Object{Key: name, Size: info.Size(), Changed: info.ModTime()}, nil) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Delete implements Store. It is not synced: an object that reappears after a power cut is
+// unreferenced, and is deleted again.
+func (d *Dir) Delete(ctx context.Context, keys ...string) error {
+	for _, key := range keys {
+		if err := CheckKey(key); err != nil {
+			return err
+		}
+	}
+	for _, key := range keys {
+		if err := d.remove(ctx, key); err != nil {
+			return d.wrapError("delete", key, err)
+		}
+	}
+	return nil
+}
+
+func (d *Dir) remove(ctx context.Context, key string) error {
+	file := d.path(key)
+	if _, err := os.Lstat(file); err != nil {
+		if _, err := os.Stat(d.root); err != nil {
+			return err
+		}
+		if errors.Is(notFound(err), ErrNotFound) {
+			return nil
+		}
+		return err
+	}
+	// The lock keeps this from falling between another writer's check and its rename.
+	unlock, err := d.lock(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	// Not os.Remove, which takes an empty folder for a file.
+	if err := syscall.Unlink(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if info, statErr := os.Lstat(file); statErr == nil && info.IsDir() {
+			return nil
+		}
+		return err
+	}
+	// Remove the parent folders that became empty.
+	for folder := filepath.Dir(file); folder != d.root; folder = filepath.Dir(folder) {
+		if os.Remove(folder) != nil {
+			break
+		}
+	}
+	return nil
+}
+
+const (
+	// lockCount is the number of lock files over which keys are hashed. Per-key lock files could never
+	// be removed safely.
+	lockCount = 64
+	// lockPoll is how often a lock that another process holds is tried again. A lock that
+	// blocks could not be given up when the context ends.
+	lockPoll = 5 * time.Millisecond
+)
+
+// lock takes the cross-process lock for replacing or deleting an object. It is held for one check and
+// rename, and is released if the process dies.
+func (d *Dir) lock(ctx context.Context, key string) (unlock func(), err error) {
+	i := xxhash.Sum64String(key) % lockCount
+	gate := d.gates[i] // our own goroutines queue here, without polling
+	select {
+	case gate <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	defer func() {
+		if err != nil {
+			<-gate
+		}
+	}()
+	folder := filepath.Join(d.root, lockFolder)
+	if err := mkdir(folder); err != nil {
+		return nil, err
+	}
+	// NFS wants a file that is open for writing.
+	file := flock.New(filepath.Join(folder, fmt.Sprintf("%02d", i)),
+		flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o666))
+	if _, err := file.TryLockContext(ctx, lockPoll); err != nil {
+		if errors.Is(err, errors.ErrUnsupported) {
+			return nil, fmt.Errorf("%w: it has no file locks, which Lustre has when mounted with -o flock (%w)", ErrUnsupported, err)
+		}
+		return nil, err
+	}
+	return func() {
+		_ = file.Close() // unlocks; an error would leave nothing to do
+		<-gate
+	}, nil
+}

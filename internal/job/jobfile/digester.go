@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/environment"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// digester reads the inputs and makes their volleyv1.Input messages.
+type digester struct {
+	*projectDir
+	cache *digestCache
+	// placeUse says whether any input reads its task's index or the job's size.
+	placeUse volleyv1.PlaceUse
+}
+
+// digest sets it.in. It hashes the file's content or, for a large file, its
+// size and time.
+func (d *digester) digest(ctx context.Context, it *inputItem) error {
+	defer func() { sharding.EscapeNames(it.input) }()
+	if in, err := d.nonFileInput(ctx, it); in != nil || err != nil {
+		it.input = in
+		return err
+	}
+	f, err := os.Open(it.abs)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // opened for reading
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	it.input = &volleyv1.Input{Path: it.name, Size: info.Size(), Mode: uint32(info.Mode().Perm()), ModifiedMs: info.ModTime().UnixMilli()}
+	it.input.Link = filepath.ToSlash(it.link)
+	it.input.Identity = it.identity
+	if d.inPlace || it.kind == outsideFile || it.kind == linkedFile {
+		it.input.External = it.abs
+	}
+	if info.Size() <= d.o.FileBytes {
+		if it.input.Digest = d.cache.get(it.name, info, &d.placeUse); it.input.Digest != nil {
+			return nil
+		}
+	}
+	if info.Size() > d.o.FileBytes {
+		it.input.External = it.abs
+		it.input.Digest = sharding.LargeDigest(it.name, info)
+		return nil
+	}
+	h := sha256.New()
+	var place sharding.PlaceScanner
+	n, err := io.Copy(io.MultiWriter(h, &place), contextReader{ctx, io.LimitReader(f, d.o.FileBytes+1)})
+	if err != nil {
+		return err
+	}
+	use := &volleyv1.PlaceUse{}
+	if !slices.Contains(docExtensions, strings.ToLower(filepath.Ext(it.name))) {
+		place.AddTo(use)
+		place.AddTo(&d.placeUse)
+	}
+	if n != info.Size() {
+		return fmt.Errorf("it changed while being read: %d bytes, then %d", info.Size(), n)
+	}
+	d.cache.put(it.name, info, h.Sum(nil), use)
+	it.input.Digest = h.Sum(nil)
+	return nil
+}
+
+// docExtensions are those of documentation, which mentions task variables
+// without reading them.
+var docExtensions = []string{".md", ".rst"}
+
+var emptyDigest = sha256.Sum256(nil)
+
+// nonFileInput returns the Input of an item that is not a regular file, and nil
+// for one that is.
+func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
+	in := &volleyv1.Input{Path: it.name, Digest: emptyDigest[:]}
+	switch it.kind {
+	case emptyDirectory:
+		info, err := os.Stat(it.abs)
+		if err != nil {
+			return nil, err
+		}
+		in.Directory, in.Mode = true, uint32(info.Mode().Perm())
+	case directoryLink:
+		in.Link = filepath.ToSlash(it.link)
+	case packageEnvironment:
+		if it.size > d.o.ArchiveBytes {
+			return d.largeEnvironmentInput(it), nil
+		}
+		s, err := environment.Sum(ctx, d.dir, it.abs, d.o.CacheDir, it.listing)
+		if err != nil {
+			return nil, err
+		}
+		if it.identityBeforeMove, err = environment.IdentityBeforeMove(ctx, d.dir, d.o.CacheDir, it.listing); err != nil {
+			return nil, err
+		}
+		if d.inPlace {
+			in.Directory, in.External, in.Digest, in.Size = true, it.abs, s.Identity, s.Size
+			return in, nil
+		}
+		in.Archive, in.Digest, in.Size, in.Identity = true, s.Digest, s.Size, s.Identity
+	case externalDirectory:
+		return externalInput(ctx, it)
+	case outputLink:
+		place, err := externalPlace(it.abs)
+		if err != nil {
+			return nil, err
+		}
+		sum := sha256.Sum256([]byte("volley output link 1\x00" + place))
+		in.Directory, in.External, in.Digest = true, place, sum[:]
+	case watchedDirectory:
+		in.Directory, in.External, in.Size, in.Identity = true, it.abs, it.size, it.identity
+	case repository:
+		in.Directory, in.External = true, gitDir(d.dir)
+	default:
+		return nil, nil //nolint:nilnil // documented
+	}
+	return in, nil
+}
+
+// largeEnvironmentInput returns the Input of an environment that is used in
+// place: copying it to a node would take too long, and each job would store it
+// again.
+func (d *digester) largeEnvironmentInput(it *inputItem) *volleyv1.Input {
+	l := it.listing
+	sum := sha256.Sum256(append([]byte("volley external environment 1\x00"+it.name+"\x00"), l.Fingerprint[:]...))
+	return &volleyv1.Input{Path: it.name, Digest: sum[:], Size: l.Bytes, Directory: true, External: it.abs}
+}
+
+// externalInput returns the Input of an external directory. Its digest covers
+// the names, sizes and times of the files, because there may be too much to
+// read at every submission.
+func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
+	place, err := externalPlace(it.abs)
+	if err != nil {
+		return nil, err
+	}
+	in := &volleyv1.Input{Path: it.name, Directory: true, External: place}
+	sum := sha256.New()
+	fmt.Fprintf(sum, "volley external directory 1\x00%s\x00", it.name)
+	err = filepath.WalkDir(it.abs+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil && e != nil && e.IsDir(): // lost+found, say: tasks cannot read it either
+			return fs.SkipDir
+		case err != nil:
+			return err
+		case slices.Contains(skippedDirs, e.Name()) && e.IsDir():
+			return fs.SkipDir
+		case e.IsDir():
+			return nil // its mtime changes whenever a file is created in it
+		case it.isOutput != nil && it.isOutput(path):
+			return nil
+		}
+		info, err := e.Info()
+		if err != nil {
+			return err
+		}
+		rel, err := filepath.Rel(it.abs, path)
+		if err != nil {
+			return err
+		}
+		in.Size += info.Size()
+		fmt.Fprintf(sum, "%q %o %d %d\n", rel, info.Mode().Type(), info.Size(), info.ModTime().UnixNano())
+		return nil
+	})
+	in.Digest = sum.Sum(nil)
+	return in, err
+}
+
+// externalPlace returns the target of a link, or the real path of a directory behind one.
+func externalPlace(abs string) (string, error) {
+	place, err := os.Readlink(abs)
+	if err != nil {
+		return filepath.EvalSymlinks(abs)
+	}
+	if !filepath.IsAbs(place) {
+		place = filepath.Join(filepath.Dir(abs), place)
+	}
+	return filepath.Clean(place), nil
+}
+
+type contextReader struct {
+	ctx context.Context //nolint:containedctx // lives for one copy
+	r   io.Reader
+}
+
+func (r contextReader) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return r.r.Read(p)
+}

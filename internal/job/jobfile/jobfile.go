@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/job/project"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// MaxFileBytes is the size of the largest job file. Longer lists of points
+// belong in a table (`sampler: file`).
+const MaxFileBytes = 4 << 20
+
+// Options configures Load. The zero value is what `volley run` uses.
+type Options struct {
+	// Set holds overrides such as `sweep.points=64`, applied in order to the
+	// parsed file before it is checked. The value is YAML.
+	Set []string
+	// Env adds variables to those of the file, or replaces them: NAME=VALUE, or
+	// NAME as in `passEnv`. VALUE may have placeholders if the job is an array,
+	// a sweep, a map or a multi-node job. Secrets are names as in `secrets`.
+	Env, Secrets []string
+	// Params are values for Ref::NAME, and Tags add to the job's tags or replace them: NAME=VALUE.
+	Params, Tags []string
+	// Register asks for Loaded.Definition. Params are defaults then, and variables are not looked up.
+	Register bool
+	// Image replaces the name of the job's image, and Mounts adds to its mounts: SOURCE:TARGET[:ro]. Paths in
+	// them are relative to the current directory.
+	Image  string
+	Mounts []string
+	// LoadedImages returns the images that the cluster keeps under a name. They win over a registry.
+	// Default: none.
+	LoadedImages func(context.Context) ([]*volleyv1.Image, error)
+	// DryRun says that the job will not run, so its image is not remembered as the folder's last.
+	DryRun bool
+	// Stdin is a file to connect to the command's standard input. Only
+	// LoadCommand uses it.
+	Stdin string
+	// FileBytes is the size above which an input is used in place instead of
+	// being snapshotted. Default: 64 MiB.
+	FileBytes int64
+	// SnapshotBytes bounds the sum of the snapshotted inputs.
+	// Default: 256 MiB.
+	SnapshotBytes int64
+	// SnapshotFiles bounds the number of inputs. Default: 10,000.
+	SnapshotFiles int
+	// ArchiveBytes is the size above which an environment is used in place.
+	// Default: 1 GiB.
+	ArchiveBytes int64
+	// CacheDir is where the digests of environments and images are cached. Default: below
+	// the user's cache directory.
+	CacheDir string
+	// Getenv looks up the variables that `passEnv` and `secrets` name. Default:
+	// os.LookupEnv.
+	Getenv func(name string) (value string, ok bool)
+	// Remote says that the job is submitted to a remote coordinator, whose
+	// workers have neither the PATH nor the files of this process.
+	Remote bool
+	// Output are the files that this process prints to. They change during
+	// submission, so they are inputs only if the job file names them. Default:
+	// stdout and stderr.
+	Output []fs.FileInfo
+	// StateDir is the .volley that gets the job, which is never watched.
+	StateDir string
+	// WatchedEntries bounds the files and folders that are looked at below a watched path. Default: 100,000.
+	WatchedEntries int
+
+	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
+}
+
+// Loaded is a job, ready to be submitted. The caller closes it.
+type Loaded struct {
+	// Spec is complete: it has absolute directories, inputs with digests, the
+	// table or data set, and the values of secrets.
+	Spec *volleyv1.JobSpec
+	// Definition is what to register. It is nil without Options.Register.
+	Definition *volleyv1.Definition
+	// Size is the number of tasks.
+	Size uint64
+	// Array says that the job is an array job, even of size 1.
+	Array bool
+	// Data has the blobs of a map's data set, which the coordinator needs before
+	// the job is planned; nil for other jobs.
+	Data *dataset.Built
+	// LocalImage has the layers of an image from a file or directory, which the coordinator needs before the job
+	// is submitted; nil for other jobs.
+	LocalImage *image.Local
+	// Inputs are the files behind Spec.Inputs, in the same order.
+	Inputs []InputFile
+	// Watched are the paths that count for reuse beside the inputs.
+	Watched []WatchedPath
+	// NoReuse is set by `reuse: false`.
+	NoReuse bool
+	// LeftOut are files and directories in the directories of `inputs` that .gitignore
+	// or .volleyignore name, relative to the job file.
+	LeftOut []string
+	// Warnings do not keep the job from being submitted.
+	Warnings []Diagnostic
+
+	doc *document
+}
+
+// InputFile is the location of one of Spec.Inputs on this machine.
+type InputFile struct {
+	// Path is absolute.
+	Path string
+	// Name is the same as Input.path.
+	Name string
+	// External inputs are used in place and not uploaded.
+	External bool
+	// Why it belongs to the job: "imported by train.py".
+	Why string
+	// Incidental says that the file came with its directory or by a guess, so
+	// that .volleyignore can exclude it.
+	Incidental bool
+}
+
+// IsProgram reports whether the file is source code.
+func (f InputFile) IsProgram() bool { return project.IsProgram(f.Path, 0) }
+
+// WatchedPath is a file, a folder or a glob that tasks use in place, and whose change runs them again.
+type WatchedPath struct {
+	// Name is the same as volleyv1.WatchedPath.path.
+	Name string
+	// Why it is watched: "named in config.yaml".
+	Why    string
+	Folder bool
+	Files  int
+	Bytes  int64
+}
+
+// File is a job file whose text is valid. Load checks the files and data sets
+// that it names.
+type File struct {
+	// Name is the file's name in diagnostics.
+	Name string
+	// Spec is what the text says: no inputs, no table of a `sampler: file`,
+	// no data set, directories as written.
+	Spec *volleyv1.JobSpec
+	// Warnings in the order of the file.
+	Warnings []Diagnostic
+
+	doc *document
+}
+
+// load completes the spec from the files beside the job file at abs.
+func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error) {
+	if o.FileBytes <= 0 {
+		o.FileBytes = defaultFileBytes
+	}
+	if o.SnapshotBytes <= 0 {
+		o.SnapshotBytes = defaultSnapshotBytes
+	}
+	if o.SnapshotFiles <= 0 {
+		o.SnapshotFiles = defaultSnapshotFiles
+	}
+	if o.ArchiveBytes <= 0 {
+		o.ArchiveBytes = defaultArchiveBytes
+	}
+	if o.WatchedEntries <= 0 {
+		o.WatchedEntries = defaultWatchedEntries
+	}
+	if o.CacheDir == "" {
+		o.CacheDir = defaultCacheDir()
+	}
+	if o.Getenv == nil {
+		o.Getenv = os.LookupEnv
+	}
+	if o.Output == nil {
+		for _, out := range []*os.File{os.Stdout, os.Stderr} {
+			if info, err := out.Stat(); err == nil && info.Mode().IsRegular() {
+				o.Output = append(o.Output, info)
+			}
+		}
+	}
+	var written *volleyv1.JobSpec
+	if o.Register {
+		written = proto.CloneOf(f.Spec)
+	}
+	if err := cmp.Or(bindParameters(f, o), addTags(f.Spec, o.Tags)); err != nil {
+		return nil, err
+	}
+	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
+	out, err := l.load(ctx)
+	if o.Register && err == nil {
+		out.Definition = newDefinition(out, written)
+	}
+	if l.data != nil && err != nil {
+		_ = l.data.built.Close() // a temporary file
+	} else if l.data != nil {
+		out.Data = l.data.built
+	}
+	if l.localImage != nil && err != nil {
+		_ = l.localImage.Close() // opened for reading
+	}
+	return out, err
+}
+
+// Close releases Data and LocalImage. Nothing depends on its success: they are temporary, or were only read.
+func (l *Loaded) Close() {
+	_ = l.Data.Close()
+	if l.LocalImage != nil {
+		_ = l.LocalImage.Close()
+	}
+}
+
+// Locate finds the position in the job file that a coordinator's error message
+// refers to. The message must begin with the path of a field, spelled as in the
+// job file or the proto; hint may be empty. It returns false if the file does
+// not have that field.
+func (l *Loaded) Locate(message, hint string) (*Error, bool) {
+	path := protoToKey.Replace(fieldPath.FindString(message))
+	if l.doc == nil || path == "" {
+		return nil, false
+	}
+	at := l.doc.root.find(path)
+	// Not even the first key matches: the message is about a default, or not
+	// about a field.
+	if at.path == "" {
+		return nil, false
+	}
+	n := at.node
+	if !at.exact && at.key != nil {
+		n = at.key
+	}
+	return &Error{[]Diagnostic{n.diag(at.path, message, hint)}}, true
+}
+
+// applyOverrides applies Image, Set, Mounts, Env and Secrets to a parsed file.
+func (o *Options) applyOverrides(root *node) []Diagnostic {
+	if o.Image != "" {
+		overrideImage(root, o.Image)
+	}
+	for _, setting := range o.Set {
+		if strings.HasPrefix(setting, "image.") {
+			expandImage(root)
+		}
+		if ds := applySettings(root, []string{setting}); ds != nil {
+			return ds
+		}
+	}
+	if ds := addMounts(root, o.Mounts); ds != nil {
+		return ds
+	}
+	for _, v := range o.Env {
+		name, value, given := strings.Cut(v, "=")
+		key := &node{kind: kindString, src: newSource("--env", v), line: 1, col: 1, text: name}
+		if given {
+			val := *key
+			val.text, val.col = value, utf8.RuneCountInString(name)+2
+			if !hasManyTasks(root) {
+				val.text, val.isLiteral = sharding.EscapeTemplate(value), true
+			}
+			root.setVariable("env", key, &val)
+			continue
+		}
+		root.setVariable("passEnv", key, nil)
+	}
+	for _, name := range o.Secrets {
+		root.setVariable("secrets", &node{kind: kindString, src: newSource("--secret", name), line: 1, col: 1, text: name}, nil)
+	}
+	return nil
+}

@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"math"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type jobSpec = *volleyv1.JobSpec
+
+// maxOutput is the most that a worker keeps of a task's stdout or stderr, in
+// bytes.
+const maxOutput = 2 << 30
+
+// jobFields are the keys at the top of a job file, in the order of the
+// reference.
+var jobFields = []field[jobSpec]{
+	{
+		key: "name", typ: "word", def: "name of the file",
+		doc:     "1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit. If the name of the file has letters beyond ASCII, a digest takes their place: обучение.yaml is job-xe25a4d9f.",
+		example: "name: digits-sweep",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			if s.Name = d.name(n, path); digitsRE.MatchString(s.Name) {
+				d.errorf(n, path, "write `name: job-"+clip(s.Name, 60)+"`", "%s: %s would be mistaken for a job id", path, clip(s.Name, 60))
+			}
+		},
+	},
+	{
+		key: "queue", typ: "word", def: builtin.Queue, doc: "Queue that the job waits in.", example: "queue: gpu",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.Queue = d.name(n, path) },
+	},
+	{
+		key: "command", typ: "list of words",
+		doc:     "Program and arguments, started without a shell. `{name}` is replaced by the parameter of that name. A job has either command or run.",
+		example: `command: [python3, train.py, --lr, "0.1"]`, read: readCommand,
+	},
+	{
+		key: "run", typ: "text", doc: "A script for /bin/sh, or for the program named in its first line: `#!/bin/bash -e`, `#!/usr/bin/env python3`. In shell scripts `{name}` is replaced by the parameter of that name, quoted so that its value cannot run as code. In scripts for other programs braces are left alone: read VOLLEY_PARAM_NAME there.",
+		example: "run: sort big.txt | head", read: readRun,
+	},
+	{
+		key: "image", typ: "name | mapping", doc: "Container image that the tasks run in: see docs/containers.md. Without command and run, its ENTRYPOINT and CMD run in its WORKDIR.",
+		example: "image: python:3.12", read: readImage,
+	},
+	{
+		key: "env", typ: "mapping of name to value", doc: "Environment variables of the tasks. `{name}` is replaced in values; `$HOME` is not, because no shell reads them.",
+		example: `env: {OMP_NUM_THREADS: 4, MODE: "fast"}`, read: readEnv,
+	},
+	{
+		key: "passEnv", typ: "list of names", doc: "Environment variables to copy from the submitter's shell; a variable that is not set is an error. As with env, a new value runs all tasks again, and everyone who may see the job sees the values.",
+		example: "passEnv: [WANDB_PROJECT, HF_HOME]",
+		read:    func(d *decoder, n *node, path string, _ jobSpec) { d.variableNames(n, path) },
+	},
+	{
+		key: "secrets", typ: "list of names", doc: "The same for passwords, keys and tokens: stored encrypted, shown by no command, and a new value runs nothing again. A task that prints its secrets prints them into its log.",
+		example: "secrets: [WANDB_API_KEY]",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			for _, name := range d.variableNames(n, path) {
+				s.Secrets = append(s.Secrets, &volleyv1.Secret{Name: name})
+			}
+		},
+	},
+	{
+		key: "parameters", typ: "mapping of name to value",
+		doc:     "Defaults for `Ref::name` in command, run and env; `--param name=value` gives other values. A name without a value has no default. A value is always text: in run it is quoted.",
+		example: "parameters: {sample: s17, threads: 4}", read: readParameters,
+	},
+	{
+		key: "sweep", typ: "mapping", doc: "Parameters to combine, one task for each point. A job has at most one of sweep, map and array.",
+		example: "sweep: {params: {lr: [0.1, 0.2]}}", read: readSweep,
+	},
+	{
+		key: "map", typ: "mapping", doc: "A data set to process, one task for each shard.",
+		example: "map: {over: data/*.jpg}", read: readMap,
+	},
+	{
+		key: "array", typ: "integer", doc: "Number of tasks that differ only in their index: 1 to 2^63-1.", example: "array: 1000",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			if v, ok := d.integer(n, path, 1, math.MaxInt64); ok {
+				s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: uint64(v)}}
+			}
+		},
+	},
+	{
+		key: "resources", typ: "mapping", doc: "What one task needs.", example: "resources: {cpu: 1, memory: 512MiB}",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.Resources = readResources(d, n, path) },
+	},
+	{
+		key: "placement", typ: "mapping", doc: "Which nodes may run the tasks, and which are preferred.", example: "placement: {pool: a100, strategy: spread}",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			s.Placement = &volleyv1.Placement{}
+			readFields(d, n, path, placementFields, s.Placement)
+		},
+	},
+	{
+		key: "multiNode", typ: "mapping", doc: "Processes on several nodes that start and end together, for MPI and distributed training. Not with sweep, map, array or concurrency.",
+		example: "multiNode: {nodes: 4, ranksPerNode: 8}", read: readMultiNode,
+	},
+	{
+		key: "concurrency", typ: "integer", def: "0", doc: "Largest number of tasks of the job that run at once; 0 is no limit.", example: "concurrency: 50",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			v, _ := d.integer(n, path, 0, math.MaxInt64)
+			s.Concurrency = uint64(v)
+		},
+	},
+	{
+		key: "limits", typ: "name | mapping | list of them",
+		doc:     "Up to 8 limits made with `volley limit create`. A task waits for a permit under each before it starts, and holds it until it ends. A mapping has the `name`, the `key` for a limit per key, `slotsPerTask` if a task holds several slots, and what a task costs in the limit's other dimensions.",
+		example: "limits: [hub-api, {name: llm, tokens: 1800}, {name: web, key: example.com}]", read: readLimits,
+	},
+	{
+		key: "retry", typ: "mapping", doc: "When and how often a failed task runs again.", example: "retry: {attempts: 3}",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			s.Retry = &volleyv1.Retry{}
+			if readFields(d, n, path, retryFields, s.Retry) && n.get("attempts") == nil && n.get("rules") != nil {
+				d.errorf(n, path, "add `attempts: 3`", "%s.rules without %s.attempts has no effect", path, path)
+			}
+		},
+	},
+	{
+		key: "timeout", typ: "duration", doc: "Longest time of one attempt, from the start of its process.", example: "timeout: 10m",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.TimeoutMs, _ = d.duration(n, path) },
+	},
+	{
+		key: "estimate", typ: "duration", def: "timeout, or what was measured", doc: "How long you expect an attempt to take. It lets short work run in the gap before a large job, and keeps a task without checkpoint off a worker that ends sooner. It stops nothing.", example: "estimate: 10m",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.EstimateMs, _ = d.duration(n, path) },
+	},
+	{
+		key: "grace", typ: "duration", def: "30s", doc: "Time between SIGTERM and SIGKILL.", example: "grace: 5s",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.GraceMs, _ = d.duration(n, path) },
+	},
+	{
+		key: "maxOutput", typ: "size", def: "1GiB", doc: "Most that is kept of a task's stdout, and of its stderr. Of longer output the beginning and the end are kept, and the task runs on. At most 2GiB, and at most `--max-output` of the worker.", example: "maxOutput: 50MB",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			var ok bool
+			if s.MaxOutputBytes, ok = d.size(n, path); ok && s.MaxOutputBytes > maxOutput {
+				d.errorf(n, path, "write 2GiB, or have the task write to a file", "%s: %s is more than 2GiB", path, n.describe())
+			}
+		},
+	},
+	{
+		key: "checkpoint", typ: "mapping",
+		doc:     "Save a directory of each task, from which its next attempt continues: see docs/checkpoints.md. `{}` takes the defaults.",
+		example: "checkpoint: {every: 5m, keep: 2}", read: readCheckpoint,
+	},
+	{
+		key: "dependsOn", typ: "job | mapping | list of them", doc: "Jobs that must succeed first.", example: "dependsOn: [prepare]",
+		read: readDependencies,
+	},
+	{
+		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/concepts.md. With `false`, every run runs all tasks.",
+		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
+	},
+	{
+		key: "metric", typ: "mapping", doc: "A number that the tasks report, to rank results by.", example: "metric: {name: val_loss, goal: min}",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			s.Metric = &volleyv1.Metric{}
+			if readFields(d, n, path, metricFields, s.Metric) {
+				requireKeys(d, n, path, metricFields, "name", "goal")
+			}
+		},
+	},
+	{
+		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; among your own jobs, higher runs first.", example: "priority: 10",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			v, _ := d.integer(n, path, 0, 9999)
+			s.Priority = int32(v)
+		},
+	},
+	{
+		key: "workdir", typ: "directory", def: "a directory of its own for every attempt",
+		doc:     "Directory that all tasks run in, relative to the job file. Files are then used in place, not copied; on several machines it must be on a shared file system.",
+		example: "workdir: .",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			var ok bool
+			if s.Workdir, ok = d.text(n, path); ok && s.Workdir == "" {
+				d.errorf(n, path, "write `workdir: .` for the directory of the job file", "%s is empty", path)
+			}
+		},
+	},
+	{
+		key: "inputs", typ: "list of paths",
+		doc:     "Files, directories and globs (`**` crosses directories, `{a,b}` gives alternatives), relative to the job file, that the tasks read. Each task gets its own copy at the same relative path, as it was at submit; a change runs all tasks again. Files that `command` or `run` names, and what they import and open, are found automatically: see docs/projects.md.",
+		example: "inputs: [conf.yaml, lib, \"data/*.csv\"]", read: readInputs,
+	},
+	{
+		key: "labels", typ: "mapping of key to value", doc: "Labels of your own, to filter by.", example: "labels: {team: vision}",
+		read: readLabels,
+	},
+	{
+		key: "tags", typ: "mapping of key to value", doc: "Up to 50 notes, as in AWS Batch, whose clients can change them later. Only those who may read the job see them.", example: "tags: {ticket: OPS-17}",
+		read: readTags,
+	},
+	{
+		key: "group", typ: "word", def: "your first group",
+		doc: "One of your groups. The job uses its share and quota, and its members may read the job.", example: "group: vision",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.Group = d.name(n, path) },
+	},
+	{
+		key: "share", typ: "group | all", def: "group",
+		doc: "Who may read the job's command, environment, files, output and results, beside you and operators: see docs/security.md.", example: "share: all",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			s.Shared, _ = oneOf(d, n, path, false, []string{"group", "all"}, []bool{false, true})
+		},
+	},
+}
+
+var metricFields = []field[*volleyv1.Metric]{
+	{
+		key: "name", typ: "word", def: "required", doc: "Name of the number; `eval.loss` is `loss` within `eval`.", example: "name: val_loss",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) {
+			var ok bool
+			if m.Name, ok = d.text(n, path); ok && (m.Name == "" || len(m.Name) > 128) {
+				d.errorf(n, path, "", "%s must have 1 to 128 bytes, not %d", path, len(m.Name))
+			}
+		},
+	},
+	{
+		key: "goal", typ: "min | max", def: "required", doc: "Whether the lowest or the highest value is best.", example: "goal: min",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) {
+			m.Goal, _ = oneOf(d, n, path, false, []string{"min", "max"}, []volleyv1.Goal{volleyv1.Goal_GOAL_MIN, volleyv1.Goal_GOAL_MAX})
+		},
+	},
+}
+
+var (
+	nameRE   = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+	digitsRE = lazyregexp.New(`^[0-9]+$`) // ids of jobs
+)
+
+const maxName = 128
+
+func readCommand(d *decoder, n *node, path string, s jobSpec) { s.Command = d.argv(n, path) }
+
+func readRun(d *decoder, n *node, path string, s jobSpec) { s.Run = d.script(n, path) }
+
+func readEnv(d *decoder, n *node, path string, s jobSpec) { s.Env = d.variables(n, path) }
+
+func readLabels(d *decoder, n *node, path string, s jobSpec) {
+	s.Labels = d.labelList(n, path, "filters are")
+}
+
+func readInputs(d *decoder, n *node, path string, _ jobSpec) {
+	items, ok := d.list(n, path, "paths")
+	if !ok {
+		return
+	}
+	for i, it := range items {
+		at := indexPath(path, i)
+		w, ok := d.text(it, at)
+		switch {
+		case !ok:
+		case w == "":
+			d.errorf(it, at, "", "%s is empty", at)
+		case hasPlaceholder(w):
+			d.errorf(it, at, "inputs are the same for every task; name a directory or use a glob", "%s: %q contains a placeholder", at, clip(w, 60))
+		case strings.Contains(w, "://"):
+			d.errorf(it, at, "name files beside the job file", "%s: %q: remote inputs are not supported by this version", at, clip(w, 60))
+		case strings.HasPrefix(w, "/"):
+			d.errorf(it, at, "write a relative path, link it beside the job file, or set `workdir:` and let the tasks open it themselves",
+				"%s: %q is an absolute path", at, clip(w, 60))
+		}
+	}
+}

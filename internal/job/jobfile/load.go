@@ -1,0 +1,399 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/image"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Defaults of Options.
+const (
+	defaultFileBytes     = 64 << 20
+	defaultSnapshotBytes = 256 << 20
+	defaultSnapshotFiles = 10_000
+	defaultArchiveBytes  = 1 << 30
+)
+
+// Load reads the job file at path and everything that it names, and blocks
+// until all of it is read or ctx ends. The error is an *Error or the context's
+// error.
+func Load(ctx context.Context, path string, o Options) (*Loaded, error) {
+	src, err := readJobFile(path)
+	if err != nil {
+		return nil, err
+	}
+	file, err := parse(path, src, o)
+	if err != nil {
+		return nil, err
+	}
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return nil, fmt.Errorf("find the directory of %s: %w", path, err)
+	}
+	return file.load(ctx, abs, o)
+}
+
+func readJobFile(path string) ([]byte, error) {
+	fail := func(msg, hint string) ([]byte, error) {
+		return nil, &Error{[]Diagnostic{{File: path, Message: msg, Hint: hint}}}
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		hint := ""
+		if near := sharding.NearestFile(path, false); near != "" {
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(path, near))
+		}
+		return fail("no such file", hint)
+	case err != nil:
+		return fail(errorReason(err), "")
+	case info.IsDir():
+		return fail("this is a directory, not a job file", "")
+	case !info.Mode().IsRegular():
+		// Opening a pipe without a writer would block for ever, and the inputs
+		// would be looked up in its directory.
+		return fail("this is not a regular file", "write `-` for a job file from a pipe: … | volley run -")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return fail(errorReason(err), "")
+	}
+	defer f.Close() // opened for reading
+	src, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	if err != nil {
+		return fail(errorReason(err), "")
+	}
+	return src, nil
+}
+
+// loader completes a parsed file with what is on the disk.
+type loader struct {
+	*File
+	o      Options
+	report *report
+	// abs is the job file, dir its directory.
+	abs, dir string
+	size     uint64   // number of tasks
+	leftOut  []string // see Loaded.LeftOut
+	watched  []WatchedPath
+	data     *mapData // nil unless the job is a map, and its data could be read
+	// localImage is the job's image if it is a file or directory, and imagePath its absolute path.
+	localImage *image.Local
+	imagePath  string
+}
+
+func (l *loader) load(ctx context.Context) (*Loaded, error) {
+	spec, root := l.Spec, l.doc.root
+	if spec.Name == "" {
+		spec.Name = defaultName(l.abs)
+	}
+	if spec.SubmitDir = l.dir; !utf8.ValidString(l.dir) {
+		return nil, &Error{[]Diagnostic{{File: l.Name, Message: fmt.Sprintf("the path of its directory, %q, is not UTF-8", l.dir), Hint: "rename the directory"}}}
+	}
+	if l.o.Register || l.o.singleCommand || forbidsReuse(root) { // such jobs run every time
+		spec.Provenance = nil
+	} else {
+		spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})
+		spec.Provenance.WatchedAt = time.Now().UnixMilli()
+	}
+	if !l.o.Register {
+		l.loadVariables(root)
+	}
+	checkGPUVariables(l.report, spec, root)
+	l.size = l.doc.size
+	base, ok := l.resolveWorkdir(root)
+	if err := l.loadSpace(ctx, root); err != nil {
+		return nil, err
+	}
+	if spec.Container != nil && !l.report.failed() {
+		images := imageLoader{o: l.o, report: l.report, root: root, spec: spec, dir: l.dir}
+		err := images.load(ctx)
+		if l.localImage, l.imagePath = images.local, images.path; err != nil {
+			return nil, err
+		}
+	}
+	var inputs []*inputItem
+	if ok && (spec.Container == nil || !l.report.failed()) { // the image decides what paths mean
+		var err error
+		if inputs, err = l.loadInputs(ctx, root, base); err != nil {
+			return nil, err
+		}
+	}
+	l.loadCredentials(ctx, root)
+	if l.report.failed() {
+		return nil, l.report.error()
+	}
+	addSlurmVariables(l.report, spec, root, base, inputs)
+	spec.HasFormats = sharding.HasFormats(spec)
+	warnOfWholeShards(l.report, spec, root)
+	warnOfPitfalls(l.report, spec, l.size, root, inputs)
+	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
+	out.Watched, out.NoReuse = l.watched, forbidsReuse(root)
+	spec.FindsOpened = true
+	for _, it := range inputs {
+		spec.Inputs = append(spec.Inputs, it.input)
+		if it.opened {
+			spec.Opened = append(spec.Opened, it.input.Path)
+		}
+		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
+	}
+	return out, nil
+}
+
+// resolveWorkdir makes the working directory absolute. It returns the directory
+// that paths in the command are relative to.
+func (l *loader) resolveWorkdir(root *node) (base string, ok bool) {
+	n := root.get("workdir")
+	if n == nil {
+		return l.dir, true
+	}
+	dir := n.text
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(l.dir, filepath.FromSlash(dir))
+	}
+	dir = filepath.Clean(dir)
+	info, err := os.Stat(dir)
+	switch {
+	case err != nil && strings.ContainsAny(n.text, "{}"):
+		l.report.errorf(n, "workdir", "it is the same for all tasks; write `cd` into `run:`", "workdir cannot contain placeholders")
+	case errors.Is(err, fs.ErrNotExist):
+		hint := "create it, or write `workdir: .`"
+		if near := sharding.NearestFile(dir, true); near != "" {
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(n.text, near))
+		}
+		l.report.errorf(n, "workdir", hint, "workdir %s: no such directory", clip(n.text, 200))
+	case err != nil:
+		l.report.errorf(n, "workdir", "", "workdir %s: %s", clip(n.text, 200), errorReason(err))
+	case !info.IsDir():
+		l.report.errorf(n, "workdir", "", "workdir %s is not a directory", clip(n.text, 200))
+	default:
+		l.Spec.Workdir = dir
+		return dir, true
+	}
+	return "", false
+}
+
+// loadSpace reads the job's table or data set, if any, and runs the checks that
+// depend on it.
+func (l *loader) loadSpace(ctx context.Context, root *node) error {
+	switch k := l.Spec.GetSpace().GetKind().(type) {
+	case *volleyv1.Space_Sweep:
+		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
+			return nil
+		}
+		points, err := l.readTable(ctx, root)
+		if err != nil || points == nil {
+			return err
+		}
+		k.Sweep.Table = points
+		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
+	case *volleyv1.Space_Map:
+		return l.loadMap(ctx, root, k.Map)
+	}
+	return nil
+}
+
+// loadMap reads the data set of a map, and checks the placeholders against its
+// columns.
+func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
+	options := dataset.BuildOptions{Head: tableHead(root.get("map")), Sheet: sheetName(root.get("map"))}
+	if n := root.get("map").get("partitions"); n != nil {
+		options.Partitions = n.b
+	}
+	built, err := dataset.Build(ctx, l.dir, m, options)
+	if err != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		addDataError(l.report, root, err)
+		return nil
+	}
+	warnOfTable(l.report, root, "map.over", built.Warnings())
+	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
+	sc := specScope(l.Spec)
+	sc.guessedTable = !hasMapFormat(root) && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
+	newTemplateChecker(l.report, l.Spec, sc).checkAll(root)
+	if l.data.set, err = dataset.Open(ctx, l.Spec, built); err != nil {
+		return err
+	}
+	warnOfPartitions(l.report, l.data.set, m, root)
+	return nil
+}
+
+// loadInputs finds and hashes the inputs, and returns them sorted by name.
+// base is the directory that paths in the command are relative to.
+func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*inputItem, error) {
+	realDir, err := filepath.EvalSymlinks(l.dir)
+	if err != nil {
+		return nil, fmt.Errorf("find the directory of %s: %w", l.Name, err)
+	}
+	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
+	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
+	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
+	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
+		return nil, err
+	}
+	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
+		return nil, err
+	}
+	commands := commandInputs{projectDir: dir, report: l.report, inputs: inputs}
+	programs := newProgramInputs(inputs, l.Spec, l.data)
+	if dir.container.GetDirectory() != "" {
+		commands.warnOfProjectFiles(root)
+		programs.addMounted(root)
+	} else {
+		commands.addAll(root)
+		if err := programs.addAll(ctx, root); err != nil {
+			return nil, err
+		}
+	}
+	list, err := inputs.finish(ctx, l.Spec)
+	if err != nil || l.report.failed() {
+		return nil, err // report errors before reading gigabytes
+	}
+	l.leftOut = inputs.leftOut
+	setStartDir(l.Spec, dir.dir, list)
+
+	d := digester{projectDir: dir, cache: openDigestCache(l.o.CacheDir, l.dir)}
+	defer d.cache.save(l.dir)
+	for _, it := range list {
+		if err := d.digest(ctx, it); err != nil {
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			l.report.errorf(it.at, it.path, "", "input %s: %s", it.label(), errorReason(err))
+		}
+	}
+	if proto.Size(&d.placeUse) > 0 {
+		l.Spec.PlaceUse = &d.placeUse
+	}
+	if l.Spec.Provenance != nil && !l.report.failed() {
+		l.watched, err = watchPaths(ctx, programs, root, l.size, d.cache)
+	}
+	return list, err
+}
+
+// maxVariable is the size in bytes of the largest value of an environment
+// variable.
+const maxVariable = 96 << 10
+
+// loadVariables copies the values of `passEnv` and `secrets` from the
+// environment of this process.
+func (l *loader) loadVariables(root *node) {
+	for i, n := range listItems(root.get("passEnv")) {
+		if value, ok := l.lookupVariable(n, indexPath("passEnv", i), "or remove it"); ok {
+			l.Spec.Env = append(l.Spec.Env, &volleyv1.EnvVar{Name: n.text, Value: sharding.EscapeTemplate(value)})
+		}
+	}
+	for i, s := range l.Spec.GetSecrets() {
+		s.Value, _ = l.lookupVariable(root.get("secrets").items[i], indexPath("secrets", i), "or read it without echo: read -rs "+s.Name+" && export "+s.Name)
+	}
+}
+
+// loadCredentials adds the secret for `map.credentials: submitter`.
+func (l *loader) loadCredentials(ctx context.Context, root *node) {
+	const path = "map.credentials"
+	n := root.get("map").get("credentials")
+	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) || l.report.failed() {
+		return
+	}
+	value, expires, err := remote.ExportCredentials(ctx)
+	if err != nil {
+		l.report.errorf(n, path, "", "%s: %v", path, err)
+		return
+	}
+	if !expires.IsZero() {
+		l.report.warn(n.diag(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
+			"submit the job again then, or give the workers credentials of their own"))
+	}
+	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: value})
+}
+
+func (l *loader) lookupVariable(n *node, path, or string) (string, bool) {
+	value, ok := l.o.Getenv(n.text)
+	switch {
+	case !ok:
+		l.report.errorf(n, path, fmt.Sprintf("export %s=…, %s", clip(n.text, 60), or), "%s: the variable %s is not set", path, clip(n.text, 60))
+	case len(value) > maxVariable:
+		l.report.errorf(n, path, "put it into a file", "%s: %s has %d bytes; the maximum is %d", path, clip(n.text, 60), len(value), maxVariable)
+	default:
+		return value, true
+	}
+	return "", false
+}
+
+// readTable reads the table of a `sampler: file`. It returns nil after
+// reporting a diagnostic.
+func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, error) {
+	const path = "sweep.file"
+	n := root.get("sweep").get("file")
+	file := filepath.FromSlash(n.text)
+	abs, name := file, file
+	if !filepath.IsAbs(file) {
+		abs, name = filepath.Join(l.dir, file), filepath.Join(filepath.Dir(l.Name), file)
+	}
+	options := tableOptions(root.get("sweep"))
+	if options.Format == table.Auto && options.Delimiter == "" && table.DetectFormat(abs) == table.Auto {
+		l.report.errorf(n, path, "call it .csv, .tsv, .jsonl, .json, .parquet or .xlsx, or add `format: csv`", "%s: the name %s does not say its format", path, n.describe())
+		return nil, nil
+	}
+	info, err := os.Stat(abs)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		hint := ""
+		if near := sharding.NearestFile(abs, false); near != "" {
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(n.text, near))
+		}
+		l.report.errorf(n, path, hint, "%s: %s: no such file", path, clip(n.text, 200))
+		return nil, nil
+	case err != nil:
+		l.report.errorf(n, path, "", "%s: %s: %s", path, clip(n.text, 200), errorReason(err))
+		return nil, nil
+	case !info.Mode().IsRegular():
+		l.report.errorf(n, path, "", "%s: %s is not a regular file", path, clip(n.text, 200))
+		return nil, nil
+	case info.Size() > maxTableBytes:
+		l.report.errorf(n, path, useMap, "%s: %s has %d MiB; a table of points may have at most %d MiB", path, clip(n.text, 200), info.Size()>>20, maxTableBytes>>20)
+		return nil, nil
+	}
+	data, err := os.ReadFile(abs)
+	var points *volleyv1.Table
+	if err == nil {
+		var warnings []table.Warning
+		points, warnings, err = readPointsFile(ctx, table.Source{Name: name, Data: bytes.NewReader(data), Size: int64(len(data))}, options)
+		warnOfTable(l.report, root, path, warnings)
+	}
+	switch e, inTable := errors.AsType[*table.Error](err); {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case inTable:
+		l.report.add(Diagnostic{File: name, Line: int(e.Line), Path: path, Message: e.Msg, Hint: e.Hint})
+	case err != nil:
+		l.report.errorf(n, path, "", "%s: %s: %s", path, clip(n.text, 200), errorReason(err))
+	case len(points.GetCells()) == 0:
+		l.report.errorf(n, path, "", "%s: %s has no rows: an empty sweep does nothing", path, clip(n.text, 200))
+	default:
+		return points, nil
+	}
+	return nil, nil
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"math"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+var mapFields = []field[*volleyv1.Map]{
+	{
+		key: "over", typ: "path or glob", def: "required",
+		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`.",
+		example: "over: data/*.jpg",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			s, ok := d.text(n, path)
+			if !ok {
+				return
+			}
+			if s == "" {
+				d.errorf(n, path, "name a file or a glob such as data/*.jpg", "%s is empty", path)
+			}
+			if scheme, _, isURL := strings.Cut(s, "://"); isURL && !remote.IsURL(s) {
+				d.errorf(n, path, "copy the data to s3:// or to a directory that the workers can read, and name that", "%s: %s:// is not supported", path, clip(scheme, 20))
+			}
+			m.Over = s
+		},
+	},
+	{
+		key: "format", typ: "auto | lines | csv | tsv | jsonl | json | parquet | xlsx | files", def: "auto",
+		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet, xlsx: the columns. jsonl, json (a list of objects): the top-level keys. files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "xlsx", "files"}, []volleyv1.MapFormat{
+				volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED, volleyv1.MapFormat_MAP_FORMAT_LINES, volleyv1.MapFormat_MAP_FORMAT_CSV, volleyv1.MapFormat_MAP_FORMAT_TSV,
+				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_XLSX, volleyv1.MapFormat_MAP_FORMAT_FILES,
+			})
+		},
+	},
+	{
+		key: "shard", typ: "mapping", def: "one record", doc: "How many records one task gets, by one of the keys below. `{records}` is a file that holds them.", example: "shard: {rows: 256}",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			s := &volleyv1.Shard{}
+			if !readFields(d, n, path, shardFields, s) || d.unknownKeys > 0 {
+				return
+			}
+			switch len(n.entries) {
+			case 0:
+				d.errorf(n, path, "such as {rows: 256}", "%s is empty: give rows, bytes or target", path)
+			case 1:
+				m.Shard = s
+			default:
+				d.errorf(n.entries[1].key, keyPath(path, n.entries[1].key.text), "keep one of them", "%s: %s and %s are mutually exclusive", path, n.entries[0].key.text, n.entries[1].key.text)
+			}
+		},
+	},
+	{
+		key: "delimiter", typ: "character", def: "detected",
+		doc: "What separates the cells of a CSV file. `tab` is a tab.", example: `delimiter: ";"`,
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Delimiter, _ = d.text(n, path)
+			if _, err := table.ParseDelimiter(m.Delimiter); err != nil {
+				d.errorf(n, path, "", "%s: %v", path, err)
+			}
+		},
+	},
+	{
+		key: "encoding", typ: "name", def: "detected",
+		doc: "The encoding of a table that is not UTF-8, such as windows-1252, shift_jis or utf-16. Tasks always get UTF-8.", example: "encoding: windows-1252",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Encoding, _ = d.text(n, path)
+			if err := table.CheckEncoding(m.Encoding); err != nil {
+				d.errorf(n, path, "", "%s: %v", path, err)
+			}
+		},
+	},
+	{
+		key: "header", typ: headerType, def: "true", example: "header: false",
+		doc:  "false: the first row of a CSV file is a record, and the columns are `{_1}`, `{_2}` …; a list names them. `{records}` then has no header either.",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { checkHeader(d, n, path) },
+	},
+	{
+		key: "skip", typ: "integer", def: "0", doc: "The number of lines above the table, such as titles.", example: "skip: 2",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { checkSkip(d, n, path) },
+	},
+	{
+		key: "sheet", typ: "name", def: "the first", doc: "The sheet of an Excel workbook.", example: "sheet: Samples",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.text(n, path) },
+	},
+	{
+		key: "partitions", typ: "true | false", def: "false", example: "partitions: true",
+		doc:  "Directories such as `year=2024` give the rows of their files a field, after the others.",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.boolean(n, path) },
+	},
+	{
+		key: "credentials", typ: "worker | submitter", def: "worker",
+		doc: "Whose AWS credentials and endpoint a worker reads `s3://` data with. submitter: those of this shell, stored encrypted like `secrets`. Tasks get neither.", example: "credentials: worker",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) {
+			oneOf(d, n, path, false, []string{"worker", "submitter"}, []bool{false, true}) // see loadCredentials
+		},
+	},
+	{
+		key: "serve", typ: "true | false | lines", def: "false",
+		doc: "The command is a warm program: it is started once for each slot, and handles many records. true: it takes records and gives rows on `VOLLEY_SOCKET`. lines: it reads one JSON object a line from standard input, and prints one for each.", example: "serve: true",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			mode, _ := oneOf(d, n, path, true, []string{"true", "false", "lines"}, []int{1, 0, 2})
+			m.Serve, m.ServeLines = mode > 0, mode == 2
+		},
+	},
+	{
+		key: "onError", typ: "fail | skip", def: "fail",
+		doc: "What a record that fails does to its job; the other records are done either way. skip: it is skipped after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.OnError, _ = oneOf(d, n, path, false, []string{"fail", "skip"}, []volleyv1.OnError{volleyv1.OnError_ON_ERROR_FAIL, volleyv1.OnError_ON_ERROR_SKIP})
+		},
+	},
+}
+
+var shardFields = []field[*volleyv1.Shard]{
+	{
+		key: "rows", typ: "integer", doc: "Number of records.", example: "rows: 256",
+		read: func(d *decoder, n *node, path string, s *volleyv1.Shard) {
+			v, _ := d.integer(n, path, 1, math.MaxInt64)
+			s.By = &volleyv1.Shard_Rows{Rows: uint64(v)}
+		},
+	},
+	{
+		key: "bytes", typ: "size", doc: "Records up to this size together.", example: "bytes: 64MiB",
+		read: func(d *decoder, n *node, path string, s *volleyv1.Shard) {
+			v, _ := d.size(n, path)
+			s.By = &volleyv1.Shard_Bytes{Bytes: uint64(v)}
+		},
+	},
+	{
+		key: "target", typ: "duration", doc: "As many records as one process handles in this time, by what was measured.", example: "target: 60s",
+		read: func(d *decoder, n *node, path string, s *volleyv1.Shard) {
+			v, _ := d.duration(n, path)
+			s.By = &volleyv1.Shard_TargetMs{TargetMs: v}
+		},
+	},
+}
+
+func readMap(d *decoder, n *node, path string, s jobSpec) {
+	m := &volleyv1.Map{}
+	s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}
+	if readFields(d, n, path, mapFields, m) {
+		requireKeys(d, n, path, mapFields, "over")
+	}
+}

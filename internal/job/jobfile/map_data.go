@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// mapData is the data set of a map that is being loaded.
+type mapData struct {
+	built *dataset.Built
+	set   *dataset.Set
+}
+
+// addDataError reports why the data of a map cannot be read.
+func addDataError(r *report, root *node, err error) {
+	const path = "map.over"
+	at := root.find(path).node
+	if e, ok := errors.AsType[*table.Error](err); ok {
+		hint := e.Hint
+		if !hasMapFormat(root) && table.DetectFormat(at.text) == table.Auto { // it may be an image
+			hint = strings.TrimPrefix(hint+"; "+oneFileHint, "; ")
+		}
+		r.errorf(at, path, hint, "%s: %s", path, &table.Error{Name: e.Name, Line: e.Line, Msg: e.Msg})
+		return
+	}
+	if e, ok := errors.AsType[*sharding.Error](err); ok && e.Path == path && e.Value != at.text {
+		r.errorf(at, path, "", "%s", e) // it names one of the files
+		return
+	}
+	addShardingError(r, root, err, path, nil)
+}
+
+// oneFileHint is for a job that may mean one file as its only record.
+const oneFileHint = "one file is read as a table: if the file itself is the record, write `format: files` under `map`"
+
+// hasMapFormat reports whether the job file says what a record is.
+func hasMapFormat(root *node) bool {
+	n := root.get("map").get("format")
+	return n != nil && n.text != "auto"
+}
+
+// warnOfWholeShards warns if a job asks for something of single records, but its
+// shards fail and run again as a whole (sharding.TracksRecords).
+func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
+	m := spec.GetSpace().GetMap()
+	if m.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED || !sharding.HasManyRecords(m.GetShard()) || sharding.TracksRecords(spec) {
+		return
+	}
+	why, hint := "each task depends on another", "remove `shard`"
+	if use := sharding.DescribePlaceUse(sharding.PlaceUseOf(spec)); use != "" {
+		why = fmt.Sprintf("the job or its program reads %s, and may name files after that", use)
+		hint = "name files after the records, and remove {index}, {size}, {first}, VOLLEY_INDEX and VOLLEY_SIZE from the job and its program"
+	} else if spec.GetCheckpoint() != nil {
+		why, hint = "a checkpoint belongs to a shard", "remove `checkpoint`, and report a row for each finished record"
+	}
+	r.warn(root.get("map").entry("onError").key.diag("map.onError", "a process that fails costs its whole shard, since "+why, hint))
+}
+
+// warnOfTable reports the warnings about the table that the key path names, but for those which its section settles.
+func warnOfTable(r *report, root *node, path string, warnings []table.Warning) {
+	section, _, _ := strings.Cut(path, ".")
+	for _, w := range warnings {
+		if w.Key == "" || root.get(section).get(w.Key) == nil {
+			r.warn(root.find(path).node.diag(path, (&table.Error{Name: w.Name, Line: w.Line, Msg: w.Msg}).Error(), w.Hint))
+		}
+	}
+}
+
+// warnOfPartitions warns if a value is only in the names of the directories of a table, or does not reach the tasks.
+func warnOfPartitions(r *report, set *dataset.Set, m *volleyv1.Map, root *node) {
+	if n := root.get("map").get("partitions"); n != nil {
+		if n.b && m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_LINES && m.GetShard() != nil && !m.GetServe() {
+			r.warn(n.diag("map.partitions", "{records} has only the lines, without the fields of their directories",
+				"if the program needs them, write `serve: lines`, or remove `shard`"))
+		}
+		return
+	}
+	if dir := set.MissingPartition(); dir != "" {
+		key, _, _ := strings.Cut(dir, "=")
+		r.warn(root.find("map.over").node.diag("map.over",
+			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100)),
+			"if tasks need it, write `partitions: true`; if not, `partitions: false`"))
+	}
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+var (
+	mpirunRE = lazyregexp.New(`(?m)^[^#\n]*\b(mpirun|mpiexec)(\s|$)`)
+	// ownRankRE finds a script that looks at its rank, and so may call mpirun in one only.
+	ownRankRE = lazyregexp.New(`\$\{?((VOLLEY_)?(LOCAL_)?RANK|VOLLEY_INDEX|SLURM_(PROC|LOCAL)ID)\b|\{index\}`)
+
+	// rendezvousVariables are set by the worker for each rank, whatever the job's env says.
+	rendezvousVariables = []string{"MASTER_ADDR", "MASTER_PORT", "RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "NODE_RANK", "GROUP_RANK"}
+)
+
+// warnOfRepeatedMPIRun warns if several ranks of a node each start a whole MPI job.
+func warnOfRepeatedMPIRun(r *report, spec *volleyv1.JobSpec, root *node) {
+	m, at := spec.GetMultiNode(), root.get("multiNode").get("ranksPerNode")
+	if m.GetRanksPerNode() < 2 || at == nil {
+		return
+	}
+	command, run, _ := sharding.RankCommand(spec, m.GetMainNode())
+	text := run + strings.Join(command, " ")
+	if call := mpirunRE.FindStringIndex(text); call != nil && !ownRankRE.MatchString(text[:call[1]]) {
+		r.warn(at.diag("multiNode.ranksPerNode", fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
+			"remove ranksPerNode, and ask for a whole node's CPUs and GPUs in `resources`: `mpirun -n` sets the number of processes"))
+	}
+}
+
+// warnOfRendezvousVariables warns of variables of a multi-node job that its ranks do not get.
+func warnOfRendezvousVariables(r *report, spec *volleyv1.JobSpec, root *node) {
+	if spec.GetMultiNode() == nil {
+		return
+	}
+	warn := func(name *node, path string) {
+		if slices.Contains(rendezvousVariables, name.text) {
+			r.warn(name.diag(path, name.text+" has no effect: Volley sets it for each rank of a multi-node job",
+				"remove it; to force a value, write `export "+name.text+"=…` in `run`"))
+		}
+	}
+	warnInEnv := func(env *node, path string) {
+		if env == nil {
+			return
+		}
+		for _, e := range env.entries {
+			if !strings.Contains(e.val.text, "{") { // a value with placeholders is set after Volley's
+				warn(e.key, keyPath(path, e.key.text))
+			}
+		}
+	}
+	warnInEnv(root.get("env"), "env")
+	for i, g := range listItems(root.get("multiNode").get("groups")) {
+		warnInEnv(g.get("env"), indexPath("multiNode.groups", i)+".env")
+	}
+	for i, name := range listItems(root.get("passEnv")) {
+		warn(name, indexPath("passEnv", i))
+	}
+}

@@ -1,0 +1,349 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// namedPath is a path or glob that a job names, and that its tasks may use in place.
+type namedPath struct {
+	why string
+	// tasks are those whose parameters name it; nil: all do.
+	tasks *sharding.Set
+	// written: it is named as a place to write. pinned: reuse.watch names it.
+	written, pinned bool
+	// expected says that the job file or a configuration names it, so that it counts while it is missing.
+	expected bool
+}
+
+// pathNamer collects the paths that a job names: in its command, variables and parameters, and in the
+// programs and configurations among its files.
+type pathNamer struct {
+	*projectDir
+	spec  *volleyv1.JobSpec
+	items map[string]*inputItem // the inputs
+	paths map[string]*namedPath // by absolute path
+	// fileNames has the last elements of the inputs' paths, and whether any text has them.
+	fileNames map[string]bool
+	// settingsBytes is the size of the configurations that were read.
+	settingsBytes int64
+}
+
+const (
+	// maxNamingTasks is the size of the largest job, and maxPathsOfTasks the most paths, for which each
+	// task has its own paths. Beyond either, placeholders are wildcards and every match counts for all tasks.
+	maxNamingTasks  = 100_000
+	maxPathsOfTasks = 2000
+	// maxSettingsBytes bounds the configurations that are read, the smallest first. More are data.
+	maxSettingsBytes = 2 << 20
+)
+
+// jobText is a word or script of a job, with placeholders.
+type jobText struct {
+	text, key, why string
+	isScript       bool
+}
+
+// textsOf returns the commands and variables of a job.
+func textsOf(spec *volleyv1.JobSpec) (texts []jobText) {
+	add := func(command []string, run string, env []*volleyv1.EnvVar) {
+		for i, word := range command {
+			key := ""
+			if i > 0 && strings.HasPrefix(command[i-1], "-") && !strings.Contains(command[i-1], "=") {
+				key = command[i-1]
+			}
+			texts = append(texts, jobText{text: word, key: key, why: "named by the command"})
+		}
+		texts = append(texts, jobText{text: run, why: "named by the command", isScript: true})
+		for _, v := range env {
+			if !project.IsSearchVariable(v.GetName()) {
+				texts = append(texts, jobText{text: v.GetValue(), key: v.GetName(), why: "named by env " + v.GetName()})
+			}
+		}
+	}
+	add(slices.Concat(spec.GetContainer().GetEntrypoint(), spec.GetCommand()), spec.GetRun(), spec.GetEnv())
+	for _, g := range spec.GetMultiNode().GetGroups() {
+		add(g.GetCommand(), g.GetRun(), g.GetEnv())
+	}
+	return texts
+}
+
+// addJobTexts adds what the command, the variables and the parameters of a job with size tasks name.
+func (pn *pathNamer) addJobTexts(size uint64) {
+	var varying []jobText
+	for _, t := range textsOf(pn.spec) {
+		pn.noteFileNames(t.text)
+		text, err := sharding.Expand(t.text, func(string) (string, bool) { return "", false })
+		if err == nil {
+			pn.addText(t, text, nil)
+		} else {
+			varying = append(varying, t)
+		}
+	}
+	ofTasks := pathNamer{projectDir: pn.projectDir, spec: pn.spec, items: pn.items, paths: map[string]*namedPath{}, fileNames: pn.fileNames}
+	if ofTasks.addTextsOfTasks(varying, size) {
+		for path, named := range ofTasks.paths {
+			pn.addPath(path, *named)
+		}
+		return
+	}
+	for _, t := range varying {
+		pn.addText(t, t.text, nil)
+	}
+	sweep := pn.spec.GetSpace().GetSweep()
+	values := slices.Clone(sweep.GetTable().GetCells())
+	for _, p := range sweep.GetParams() {
+		values = append(values, p.GetChoices().GetValues()...)
+	}
+	for _, v := range values {
+		if text := v.GetStringValue(); text != "" {
+			pn.addText(jobText{why: "named by a parameter"}, text, nil)
+		}
+	}
+}
+
+// addTextsOfTasks adds the paths of each task of an array or a sweep; false: there are too many, or it is a map.
+func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
+	if pn.spec.GetSpace().GetMap() != nil || pn.spec.GetMultiNode() != nil || size > maxNamingTasks {
+		return false
+	}
+	var space *sharding.Space
+	if sweep := pn.spec.GetSpace().GetSweep(); sweep != nil {
+		var err error
+		if space, err = sharding.NewSpace(sweep); err != nil {
+			return false
+		}
+	}
+	// Texts are split first, so that each task fills in only the few words that vary.
+	type varyingName struct {
+		project.Name
+		why      string
+		template *sharding.Template
+	}
+	var names []varyingName
+	for _, t := range texts {
+		for _, name := range t.names(t.text) {
+			if template, err := sharding.ParseTemplate(name.Text); err == nil && len(template.Names()) > 0 {
+				names = append(names, varyingName{name, t.why, template})
+			} else {
+				pn.addName(name, t.why, true, nil)
+			}
+		}
+	}
+	var point sharding.Point
+	for i := range size {
+		if space != nil && space.Decode(i, &point) != nil || len(pn.paths) > maxPathsOfTasks {
+			return false
+		}
+		builtin := func(name string) (string, bool) {
+			if name == "index" {
+				return strconv.FormatUint(i, 10), true
+			}
+			return "*", true
+		}
+		var values []string // that the command has, and says more about
+		for _, name := range names {
+			text, err := name.template.Execute(func(param string) (string, bool) {
+				if v, ok := point.Get(param); ok {
+					values = append(values, v.String())
+					return v.String(), true
+				}
+				return builtin(param)
+			})
+			if it := pn.items[filepath.Join(pn.base, text)]; err == nil && it != nil && it.why == project.ByParameter {
+				pn.addPath(it.abs, namedPath{tasks: sharding.NewSet(sharding.Run{First: i, Count: 1})})
+			} else if err == nil && pn.mayBeInPlace(text) {
+				pn.addText(jobText{key: writtenKey[name.Written], why: name.why}, text, &i)
+			}
+		}
+		for param, v := range point.All() {
+			if text := v.String(); pn.mayBeInPlace(text) && !slices.Contains(values, text) {
+				pn.addText(jobText{key: param, why: "named by the parameter " + param}, text, &i)
+			}
+		}
+	}
+	return true
+}
+
+// writtenKey has a key that makes project.NamesIn say what project.Name.Written has said.
+var writtenKey = map[bool]string{true: ">"}
+
+// mayBeInPlace is a quick test of whether a text may name something that tasks use in place.
+func (pn *pathNamer) mayBeInPlace(text string) bool {
+	return strings.Contains(text, "/") || pn.inPlace && strings.Trim(text, "0123456789.e+-") != ""
+}
+
+// names returns what may be a path in text, which is t.text with or without its placeholders.
+func (t jobText) names(text string) []project.Name {
+	names := project.NamesIn(text, t.key)
+	if !t.isScript && len(names) > 0 && names[0].Text != text { // one word, whatever it contains
+		whole := project.NamesIn("x", t.key)[0]
+		whole.Text = text
+		names = append(names, whole)
+		if _, value, ok := strings.Cut(text, "="); ok && len(names) > 2 {
+			names = append(names, project.Name{Text: value, Written: names[1].Written})
+		}
+	}
+	return names
+}
+
+// addText adds the paths in a text of the job file. task is the one that has this text; nil: all do.
+func (pn *pathNamer) addText(t jobText, text string, task *uint64) {
+	for _, name := range t.names(text) {
+		pn.addName(name, t.why, true, task)
+	}
+}
+
+// addFileTexts adds the paths that a program or a configuration names. Of a program only absolute paths
+// count: package project follows the others.
+func (pn *pathNamer) addFileTexts(abs string, size int64) {
+	isSettings := project.IsSettings(abs, size) && pn.settingsBytes < maxSettingsBytes
+	if isSettings {
+		pn.settingsBytes += size
+	}
+	if !isSettings && !project.IsProgram(abs, size) {
+		return
+	}
+	src, err := os.ReadFile(abs)
+	if err != nil {
+		return // reported when it is hashed
+	}
+	why := "named in " + pn.nameOf(abs)
+	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
+	text := string(src)
+	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(text) {
+		return // another job file, which came with the folder
+	}
+	pn.noteFileNames(text)
+	for line := range strings.Lines(text) {
+		if (!isSettings || !pn.inPlace && !isInPlace) && !mayHaveAbsolutePath(line) {
+			continue
+		}
+		for _, name := range project.NamesIn(line, "") {
+			if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
+				continue // a secret may look like a path
+			}
+			pn.addName(name, why, isSettings, nil)
+			if beside := filepath.Join(filepath.Dir(abs), name.Text); isInPlace && !filepath.IsAbs(name.Text) && !dirContains(beside, pn.dir) {
+				if _, err := os.Lstat(beside); err == nil {
+					pn.addName(project.Name{Text: beside, Written: name.Written}, why, false, nil)
+				}
+			}
+		}
+	}
+}
+
+// jobFileKey matches a key that every job file has.
+var jobFileKey = lazyregexp.New(`(?m)^(command|run):`)
+
+// noteFileNames notes which inputs a text calls by their names.
+func (pn *pathNamer) noteFileNames(text string) {
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/"'=,:;()[]<>`, r) }) {
+		if _, isInput := pn.fileNames[word]; isInput {
+			pn.fileNames[word] = true
+		}
+	}
+}
+
+// mayHaveAbsolutePath is a quick test, since splitting all lines of a large project would take seconds.
+func mayHaveAbsolutePath(line string) bool {
+	for i := range len(line) - 1 {
+		if line[i] == '/' && line[i+1] > ' ' && (i == 0 || strings.IndexByte(" \t\"'=,:[(<>~\\", line[i-1]) >= 0 || i > 1 && line[i-2] == '-') {
+			return true
+		}
+	}
+	return strings.Contains(line, "/") && strings.ContainsAny(line, "$@") || strings.Contains(line, "HOME") || strings.Contains(line, "~")
+}
+
+// unknownPart matches what is filled in later: variables, placeholders and the verbs of printf.
+var unknownPart = lazyregexp.New(`\$?\{[^{}/]*\}|\$\w+|%[-0-9.]*[a-z]`)
+
+// addName adds a name if tasks may find it in place. mayBeRelative says that it may be a path below the workdir.
+func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, task *uint64) {
+	text := name.Text
+	if name.Suffix || !mayBePath(text) || strings.HasPrefix(text, "//") && !strings.HasPrefix(text, "///") { // the rest of a URL
+		return
+	}
+	text = pn.expandVariables(text)
+	if pn.container != nil {
+		text = pn.withMountSources(text)
+	}
+	isAbsolute := filepath.IsAbs(text)
+	if !isAbsolute && (!pn.inPlace || !mayBeRelative || strings.Trim(strings.SplitN(text, "/", 2)[0], "*") == "") {
+		return
+	}
+	if !isAbsolute {
+		text = filepath.Join(pn.base, text)
+	}
+	abs := filepath.Clean(text)
+	switch {
+	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
+	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(abs)):
+	default:
+		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}
+		if task != nil {
+			named.tasks = sharding.NewSet(sharding.Run{First: *task, Count: 1})
+		}
+		pn.addPath(abs, named)
+	}
+}
+
+// expandVariables replaces ~ and variables in a path by their values, and what is unknown by `*`.
+func (pn *pathNamer) expandVariables(text string) string {
+	if rest, ok := strings.CutPrefix(text, "~/"); ok {
+		text = "$HOME/" + rest
+	}
+	if !strings.ContainsAny(text, "${%") {
+		return text
+	}
+	if _, err := os.Lstat(text); err == nil && filepath.IsAbs(text) {
+		return text
+	}
+	return unknownPart.ReplaceAllStringFunc(text, func(part string) string {
+		name, isVariable := strings.CutPrefix(part, "$")
+		if !isVariable {
+			return "*"
+		}
+		name = strings.Trim(name, "{}")
+		if name == "VOLLEY_SUBMIT_DIR" {
+			return pn.spec.GetSubmitDir()
+		}
+		for _, v := range slices.Backward(pn.spec.GetEnv()) {
+			if v.GetName() == name {
+				return unknownPart.ReplaceAllString(v.GetValue(), "*")
+			}
+		}
+		value := ""
+		if name == "HOME" || name == "USER" { // tasks get no other variables of the shell that stand in paths
+			value, _ = pn.o.Getenv(name)
+		}
+		return cmp.Or(value, "*")
+	})
+}
+
+// addPath merges one more mention of a path with the earlier ones.
+func (pn *pathNamer) addPath(abs string, named namedPath) {
+	known := pn.paths[abs]
+	if known == nil {
+		pn.paths[abs] = &named
+		return
+	}
+	known.written, known.pinned, known.expected = known.written || named.written, known.pinned || named.pinned, known.expected || named.expected
+	if known.tasks != nil && named.tasks != nil {
+		known.tasks.Union(named.tasks)
+	} else {
+		known.tasks = nil
+	}
+}

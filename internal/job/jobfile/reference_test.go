@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// TestReferenceExamples decodes every example of the reference where it
+// belongs, so that none can be wrong.
+func TestReferenceExamples(t *testing.T) {
+	t.Parallel()
+	const prog = "command: [prog]\n"
+	for _, s := range sections() {
+		for _, r := range s.rows {
+			var src string
+			switch s.path {
+			case "":
+				src = r.example + "\n"
+				if r.key != "command" && r.key != "run" {
+					src += prog
+				}
+				if r.key == "map" || r.key == "sweep" {
+					src = strings.Replace(src, "[prog]", `[prog, "{index}"]`, 1)
+				}
+			case "resources", "metric", "retry", "checkpoint":
+				more := map[string]string{"name": ", goal: min", "goal": ", name: x", "rules": ", attempts: 2"}[r.key]
+				src = fmt.Sprintf("%s%s: {%s%s}\n", prog, s.path, r.example, more)
+				if r.key == "ranks" {
+					src += "multiNode: {nodes: 2}\n"
+				}
+			case "image":
+				more := ", name: a"
+				if r.key == "name" {
+					more = ""
+				}
+				src = fmt.Sprintf("%simage: {%s%s}\n", prog, r.example, more)
+			case "image.mounts[]":
+				more := ", target: /a"
+				if r.key == "target" {
+					more = ""
+				}
+				src = fmt.Sprintf("%simage: {name: a, mounts: [{%s%s}]}\n", prog, r.example, more)
+			case "resources.gpu":
+				src = fmt.Sprintf("%sarray: 2\nresources: {gpu: {%s}}\n", prog, r.example)
+			case "placement":
+				src = fmt.Sprintf("%splacement: {%s}\n", prog, r.example)
+			case "multiNode":
+				more := ", nodes: 4"
+				if r.key == "nodes" {
+					more = ""
+				}
+				src = fmt.Sprintf("%smultiNode: {%s%s}\n", prog, r.example, more)
+			case "multiNode.groups[]":
+				more := `, nodes: "1:"`
+				if r.key == "nodes" {
+					more = ""
+				}
+				src = fmt.Sprintf("%smultiNode: {nodes: 4, groups: [{%s%s}]}\n", prog, r.example, more)
+			case "retry.rules[]":
+				more := ", action: RETRY"
+				if r.key == "action" {
+					more = `, onReason: "*"`
+				}
+				src = fmt.Sprintf("%sretry: {attempts: 2, rules: [{%s%s}]}\n", prog, r.example, more)
+			case "dependsOn[]":
+				more := map[string]string{"type": ", job: prepare"}[r.key]
+				src = fmt.Sprintf("%sarray: 3\ndependsOn: [{%s%s}]\n", prog, r.example, more)
+			case "sweep":
+				more := map[string]string{
+					"sampler": ", params: {lr: [1], depth: [2]}", "points": ", sampler: sobol, params: {lr: {float: [0, 1]}}",
+					"seed": ", sampler: lhs, points: 3, params: {lr: {float: [0, 1]}}", "exclude": ", params: {lr: [0.1], depth: [8, 9]}", "file": ", sampler: file",
+					"format": ", sampler: file, file: p", "delimiter": ", sampler: file, file: p", "encoding": ", sampler: file, file: p",
+					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p", "sheet": ", sampler: file, file: p",
+				}[r.key]
+				src = fmt.Sprintf("%ssweep: {%s%s}\n", prog, r.example, more)
+			case "sweep.params.NAME":
+				more := map[string]string{
+					"log": ", steps: 2", "float": ", steps: 2", "steps": ", log: [1, 2]", "step": ", int: [2, 12]", "scale": ", steps: 2, float: [1, 2]", "when": ", values: [1]",
+				}[r.key]
+				src = fmt.Sprintf("%ssweep: {params: {opt: [sgd, adam], x: {%s%s}}}\n", prog, r.example, more)
+			case "map":
+				more := ", over: a.txt"
+				if r.key == "over" {
+					more = ""
+				}
+				src = fmt.Sprintf("%smap: {%s%s}\n", prog, r.example, more)
+			case "reuse":
+				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
+			case "map.shard":
+				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
+			default:
+				t.Fatalf("section %q has no frame for its examples", s.path)
+			}
+			if !strings.HasPrefix(r.example, r.key+":") {
+				t.Errorf("%s.%s: the example is of another key: %s", s.path, r.key, r.example)
+			}
+			if r.typ == "" || !strings.HasSuffix(r.doc, ".") {
+				t.Errorf("%s.%s: type %q, text %q", s.path, r.key, r.typ, r.doc)
+			}
+			if _, err := Parse("example", []byte(src)); err != nil {
+				t.Errorf("%s.%s: %v", s.path, r.key, err)
+			}
+		}
+	}
+}
+
+// TestReferenceText holds the text to its frame: every key, no long line, and
+// a first example that is a whole job.
+func TestReferenceText(t *testing.T) {
+	t.Parallel()
+	text := Reference()
+	for _, key := range fieldKeys(jobFields) {
+		if !strings.Contains(text, "\n  "+key+": ") {
+			t.Errorf("no %s in the reference", key)
+		}
+	}
+	for line := range strings.Lines(text) {
+		if n := len([]rune(strings.TrimRight(line, "\n"))); n > 100 {
+			t.Errorf("a line of %d columns: %s", n, line)
+		}
+		if strings.HasSuffix(line, " \n") {
+			t.Errorf("space at the end of %q", line)
+		}
+	}
+	var example []string
+	for line := range strings.Lines(referenceHead) {
+		if rest, ok := strings.CutPrefix(line, "  "); ok {
+			example = append(example, rest)
+		}
+	}
+	f, err := Parse("head", []byte(strings.Join(example, "")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f.doc.size != 23 {
+		t.Errorf("the first example has %d points, want 8 × 3 without the one excluded", f.doc.size)
+	}
+	for _, name := range append(slices.Clone(builtinPlaceholders), mapPlaceholders...) {
+		if !strings.Contains(topics, "{"+name+"}") {
+			t.Errorf("{%s} is not in the reference", name)
+		}
+	}
+}
+
+var (
+	pageLink  = regexp.MustCompile(`docs/([a-z-]+)\.md`)
+	anchorOff = regexp.MustCompile(`[^a-z]`)
+)
+
+// cell is text for a cell of a Markdown table of a page in docs/.
+func cell(text string) string {
+	return pageLink.ReplaceAllString(strings.ReplaceAll(text, "|", `\|`), "[$1]($1.md)")
+}
+
+// code is a list of names, each as code.
+func code(names string) string {
+	return "`" + strings.ReplaceAll(names, ", ", "`, `") + "`"
+}
+
+// markdownReference is Reference with tables, as docs/jobfile.md has it.
+func markdownReference() string {
+	var b strings.Builder
+	b.WriteString("## What a task sees\n")
+	for _, s := range taskVariables {
+		fmt.Fprintf(&b, "\n%s\n\n| variable | value |\n|---|---|\n", s.intro)
+		for _, r := range s.rows {
+			fmt.Fprintf(&b, "| %s | %s |\n", code(r.key), cell(r.doc))
+		}
+	}
+	fmt.Fprintf(&b, "\n%s\n\n%s\n## Keys\n", otherVariables, topics)
+	all := sections()
+	for _, s := range all {
+		if s.path != "" {
+			fmt.Fprintf(&b, "\n### `%s`\n", s.path)
+			if s.intro != "" {
+				fmt.Fprintf(&b, "\n%s\n", s.intro)
+			}
+		}
+		b.WriteString("\n| key | value | |\n|---|---|---|\n")
+		for _, r := range s.rows {
+			key, value := "`"+r.key+"`", r.typ
+			for _, sub := range all {
+				if strings.TrimSuffix(strings.TrimSuffix(sub.path, "[]"), ".NAME") == strings.TrimPrefix(s.path+"."+r.key, ".") {
+					key = fmt.Sprintf("[%s](#%s)", key, anchorOff.ReplaceAllString(strings.ToLower(sub.path), ""))
+				}
+			}
+			if strings.HasPrefix(r.def, "required") {
+				value += "; " + r.def
+			} else if r.def != "" {
+				value += "; default: " + r.def
+			}
+			fmt.Fprintf(&b, "| %s | %s | %s `%s` |\n", key, cell(value), cell(r.doc), cell(r.example))
+		}
+	}
+	return b.String()
+}
+
+// TestReferencePage holds docs/jobfile.md to the program. Rewrite it with -update.
+func TestReferencePage(t *testing.T) {
+	t.Parallel()
+	const page, mark = "../../../docs/jobfile.md", "-run TestReferencePage -update -->\n"
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, got, ok := strings.Cut(string(text), mark)
+	if !ok {
+		t.Fatalf("%s has no line that ends with %q", page, mark)
+	}
+	want := "\n" + markdownReference()
+	if *update {
+		if err := os.WriteFile(page, []byte(before+mark+want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("go test ./internal/job/jobfile -run %s -update rewrites the page (-program +page):\n%s", t.Name(), diff)
+	}
+}

@@ -1,0 +1,237 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// defaultWatchedEntries is how many files and folders are looked at below one path.
+	defaultWatchedEntries = 100_000
+	// maxWatchedPaths bounds the paths that are watched beside the inputs.
+	maxWatchedPaths = 5000
+)
+
+// pathWatcher records the state of the paths that a job names, and the times of its inputs. The
+// coordinator compares them with those of earlier jobs.
+type pathWatcher struct {
+	*pathNamer
+	programs *programInputs
+	cache    *digestCache
+	root     *node
+	out      *volleyv1.Provenance
+	// tables are the paths or globs of the job's records or points, which count one by one.
+	tables []string
+	// listed are the watched paths that exist and are no inputs, for users.
+	listed []WatchedPath
+}
+
+// watchPaths fills spec.Provenance after the inputs were hashed, and returns what it watches beside them.
+func watchPaths(ctx context.Context, programs *programInputs, root *node, size uint64, cache *digestCache) ([]WatchedPath, error) {
+	namer := &pathNamer{projectDir: programs.projectDir, spec: programs.spec, items: programs.inputs.items, paths: map[string]*namedPath{}, fileNames: map[string]bool{}}
+	w := &pathWatcher{pathNamer: namer, programs: programs, cache: cache, root: root, out: programs.spec.GetProvenance()}
+	w.addUserLists()
+	for _, table := range []*node{root.get("map").get("over"), root.get("sweep").get("file")} {
+		if table != nil {
+			w.tables = append(w.tables, w.absolutePath(table.text))
+		}
+	}
+	items := w.items
+	for abs := range items {
+		w.fileNames[filepath.Base(abs)] = false
+	}
+	w.addJobTexts(size)
+	for _, it := range slices.SortedFunc(maps.Values(items), func(a, b *inputItem) int { return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.abs, b.abs)) }) {
+		if !it.input.GetDirectory() && !it.input.GetArchive() {
+			w.addFileTexts(it.abs, it.size)
+		}
+	}
+	for _, abs := range slices.Sorted(maps.Keys(w.paths)) { // configurations elsewhere
+		if info, err := os.Stat(abs); err == nil && items[abs] == nil && info.Mode().IsRegular() && !w.paths[abs].written && project.IsSettings(abs, info.Size()) {
+			w.addFileTexts(abs, info.Size())
+		}
+	}
+	for _, found := range programs.watcher.inPlaceOnly {
+		if known := w.paths[found.Path]; known == nil {
+			w.addPath(found.Path, namedPath{why: found.Why})
+		}
+	}
+	for _, abs := range slices.Sorted(maps.Keys(w.paths)) {
+		if len(w.out.Watched) == maxWatchedPaths {
+			w.warn(fmt.Sprintf("the job names more than %d paths: %s and those after it are not watched", maxWatchedPaths, w.nameOf(abs)), "name their folder in reuse.watch, or change reuse.version when they change")
+			break
+		}
+		if items[abs] == nil {
+			w.watchNamed(ctx, abs, w.paths[abs])
+		}
+	}
+	for _, abs := range slices.Sorted(maps.Keys(items)) {
+		w.watchInput(ctx, items[abs])
+	}
+	return w.listed, ctx.Err()
+}
+
+// absolutePath resolves a path of the job file.
+func (w *pathWatcher) absolutePath(text string) string {
+	if text = w.expandVariables(text); filepath.IsAbs(text) {
+		return filepath.Clean(text)
+	}
+	return filepath.Join(w.spec.GetSubmitDir(), text)
+}
+
+// addUserLists takes reuse.watch and reuse.ignore.
+func (w *pathWatcher) addUserLists() {
+	for _, n := range listItems(w.root.get("reuse").get("ignore")) {
+		pattern := n.text
+		if strings.Contains(pattern, "/") && !strings.HasPrefix(pattern, "**/") || !provenance.IsGlob(pattern) {
+			pattern = w.nameOf(w.absolutePath(pattern))
+		}
+		w.out.Ignore = append(w.out.Ignore, pattern)
+	}
+	for i, n := range listItems(w.root.get("reuse").get("watch")) {
+		abs := w.absolutePath(n.text)
+		if len(project.GlobAll(abs)) == 0 {
+			w.programs.report.warn(n.diag(indexPath("reuse.watch", i), clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
+		}
+		w.addPath(abs, namedPath{why: "in reuse.watch", pinned: true, expected: true})
+	}
+}
+
+func (w *pathWatcher) warn(message, hint string) {
+	key := "command"
+	if w.root.get(key) == nil {
+		key = "run"
+	}
+	w.programs.report.warn(cmp.Or(w.root.get(key), w.root).diag(key, message, hint))
+}
+
+// isLeftOut reports whether a file or folder needs no watching, because it is covered in another way or
+// is no input.
+func (w *pathWatcher) isLeftOut(path string, info fs.FileInfo) bool {
+	if it := w.programs.inputs.items[path]; it != nil && it.kind == emptyDirectory {
+		return false
+	}
+	return w.programs.watcher.isCovered(path, info.IsDir()) || w.isOwnOutput(info) || w.isVolleyState(path) || path == w.o.StateDir ||
+		!info.IsDir() && provenance.Ignores(w.tables, path) || provenance.Ignores(w.out.Ignore, w.nameOf(path)) || info.IsDir() && environment.Is(path)
+}
+
+// isShared reports whether a folder is one that all programs write to: /, /tmp or the home directory.
+func (w *pathWatcher) isShared(path string, info fs.FileInfo) bool {
+	home, _ := w.o.Getenv("HOME")
+	return info.IsDir() && (path == "/" || path == filepath.Clean(home) || info.Mode()&fs.ModeSticky != 0)
+}
+
+// watchNamed records a path that is no input.
+func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPath) {
+	name := w.nameOf(abs)
+	matches := project.GlobAll(abs)
+	if len(matches) == 0 && named.expected { // the prefix of several files, as indexes have
+		matches = project.Glob(abs + ".*")
+	}
+	if len(matches) == 0 && !named.expected || !utf8.ValidString(name) || provenance.Ignores(w.out.Ignore, name) {
+		return
+	}
+	if inputs := w.programs.inputs; !named.pinned && (inputs.inWatchedDirectory(abs) || inputs.inExternal(abs) || environment.Containing("/", abs) != "") {
+		return
+	}
+	var top fs.FileInfo
+	if len(matches) == 1 && matches[0] == abs {
+		top, _ = os.Stat(abs) // nil for a broken link
+	}
+	if top != nil && (w.isLeftOut(abs, top) || !named.pinned && w.isShared(abs, top)) {
+		return
+	}
+	state := provenance.Observe(ctx, abs, matches, w.o.WatchedEntries, func(path string, info fs.FileInfo) bool {
+		return w.isLeftOut(path, info) || path != abs && (path == w.dir || path == w.base)
+	})
+	if state.Truncated {
+		w.warn(fmt.Sprintf("%s, %s, has more than %d files: a change to the others does not run tasks again", name, named.why, w.o.WatchedEntries),
+			"change reuse.version when it changes; `reuse: {ignore: ["+strconv.Quote(name)+"]}` ends this warning")
+	}
+	watched := w.newWatchedPath(abs, name, state)
+	watched.MayWrite, watched.AlwaysInput = !named.pinned && (named.written || watched.MayWrite), named.pinned
+	if named.tasks != nil {
+		watched.Tasks = named.tasks.AppendPacked(nil)
+	}
+	if top != nil && top.Mode().IsRegular() && top.Size() <= w.o.FileBytes {
+		// A digester of its own, since data that mentions VOLLEY_INDEX does not read it.
+		file, d := &inputItem{abs: abs, name: name, kind: outsideFile}, digester{projectDir: w.projectDir, cache: w.cache}
+		if d.digest(ctx, file) == nil { // else it is unreadable, or being written
+			watched.Digest, watched.FileSize = file.input.GetDigest(), new(file.input.GetSize())
+		}
+		if secrets := w.spec.GetSecrets(); len(secrets) > 0 && top.Size() <= maxSecretFileBytes && secretIn(secrets, abs) != "" {
+			if sum, size, err := digestWithoutSecrets(secrets, abs); err == nil {
+				watched.Digest, watched.FileSize = sum, &size
+			}
+		}
+	}
+	w.out.Watched = append(w.out.Watched, watched)
+	if state.Files > 0 {
+		w.listed = append(w.listed, WatchedPath{Name: name, Why: named.why, Folder: top != nil && top.IsDir(), Files: state.Files, Bytes: state.Bytes})
+	}
+}
+
+func (w *pathWatcher) newWatchedPath(abs, name string, state provenance.State) *volleyv1.WatchedPath {
+	watched := &volleyv1.WatchedPath{Path: name, Digest: state.Digest, CreatedAt: state.CreatedAt, ChangedAt: state.ChangedAt}
+	watched.MayWrite = slices.ContainsFunc(w.programs.logs, func(log *project.AccessLog) bool {
+		return log.MayWrite(abs, filepath.Dir(abs)) || state.NewestFile != "" && state.NewestFile != abs && log.MayWrite(state.NewestFile, abs)
+	})
+	if rel, ok := relWithin(abs, state.NewestFile); ok {
+		entry, _, _ := strings.Cut(rel, "/")
+		watched.ChangedEntry = strings.ToValidUTF8(entry, "*")
+	}
+	return watched
+}
+
+// watchInput records the times of an input that tasks use in place, or that the job may have made, and what
+// a moved environment was before.
+func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
+	if it.identityBeforeMove != nil {
+		moved := &volleyv1.WatchedPath{Path: sharding.InputName(it.input), Digest: it.identityBeforeMove, AlwaysInput: true, Copied: it.input.GetArchive()}
+		w.out.Watched = append(w.out.Watched, moved)
+		return
+	}
+	isFolder := it.kind == externalDirectory || it.kind == watchedDirectory && it.incidental
+	if !isFolder && (it.input.GetDirectory() || it.input.GetArchive()) {
+		return
+	}
+	name := sharding.InputName(it.input)
+	state := provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
+		return provenance.Ignores(w.out.Ignore, w.nameOf(path))
+	})
+	watched, named := w.newWatchedPath(it.abs, name, state), cmp.Or(w.paths[it.abs], &namedPath{})
+	if !isFolder || len(w.out.Ignore) == 0 || state.Truncated {
+		watched.Digest = sharding.InputIdentity(it.input)
+	}
+	if !isFolder && it.size <= w.o.FileBytes {
+		watched.FileSize = new(it.size)
+	}
+	watched.Copied = it.input.GetExternal() == ""
+	// A new file that merely matches a glob or lies in a folder of inputs is more likely the user's.
+	isPinned := named.pinned || project.IsProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
+	watched.MayWrite = !isPinned && watched.MayWrite
+	watched.AlwaysInput = isPinned || !watched.MayWrite && !w.fileNames[filepath.Base(it.abs)]
+	if named.tasks != nil && (it.kind == outsideFile && !project.IsProgram(it.abs, it.size) || it.why == project.ByParameter) {
+		watched.Tasks = named.tasks.AppendPacked(nil)
+	}
+	if !watched.Copied || !watched.AlwaysInput || named.pinned || len(watched.Tasks) > 0 {
+		w.out.Watched = append(w.out.Watched, watched)
+	}
+}

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
+)
+
+// watcher handles files that tasks read in place. It makes them part of the
+// job's identity, so that changing one reruns the tasks.
+type watcher struct {
+	*projectDir
+	report *report
+	inputs *inputSet
+	data   *mapData // nil unless the job is a map
+	// sidecars are those of the records of a map over files. Like the records,
+	// they are covered by the records' identities.
+	sidecars map[string]bool
+	// inPlaceOnly are paths that programs use and that are no inputs: too large, or perhaps outputs.
+	inPlaceOnly []project.Found
+}
+
+const (
+	// maxWatchedFiles is the number of files of a directory that are watched
+	// individually, by content. Workers check each of them whenever a task
+	// ends. A larger directory is watched by names, sizes and times.
+	maxWatchedFiles = 200
+	// maxListed bounds the entries visited below one directory.
+	maxListed = 50_000
+)
+
+// watchDirectory adds the files of a directory that tasks read in place, except
+// their outputs. It returns the files that may be either, or the directory
+// itself if it is too large.
+func (w *watcher) watchDirectory(ctx context.Context, log *project.AccessLog, dir string, n *node, path string) (unwatched []project.Found, err error) {
+	var files []string
+	var bytes int64
+	sum := sha256.New()
+	complete, err := w.eachUnwatched(ctx, dir, func(file string, info fs.FileInfo) bool {
+		switch log.Role(file, dir) {
+		case project.Input:
+			files, bytes = append(files, file), bytes+info.Size()
+			fmt.Fprintf(sum, "%q %d %d\n", file, info.Size(), info.ModTime().UnixNano())
+		case project.Unclear:
+			unwatched = append(unwatched, project.Found{Path: file, Why: w.inputs.why})
+		case project.Output:
+		}
+		return true
+	})
+	switch {
+	case !complete:
+		return []project.Found{{Path: dir, Why: w.inputs.why}}, err
+	case len(files) <= maxWatchedFiles && bytes <= w.o.SnapshotBytes && len(w.inputs.items)+len(files) < w.o.SnapshotFiles:
+		for _, file := range files {
+			w.inputs.addFile(file, n, path, false)
+			w.inputs.markIncidental(file)
+		}
+	default:
+		name, _ := w.inputName(dir)
+		w.inputs.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, size: bytes, why: w.inputs.currentReason(), kind: watchedDirectory, identity: sum.Sum(nil), opened: true, incidental: true}
+	}
+	return unwatched, nil
+}
+
+// eachUnwatched calls visit for each file below top that could be watched and
+// is not yet, until visit returns false. It reports whether it visited all of
+// them.
+func (w *watcher) eachUnwatched(ctx context.Context, top string, visit func(file string, info fs.FileInfo) bool) (complete bool, err error) {
+	seen := 0
+	complete = true
+	err = filepath.WalkDir(top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
+		switch seen++; {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil || seen == 1:
+			return nil //nolint:nilerr // tasks cannot read it either
+		case seen > maxListed:
+			complete = false
+			return fs.SkipAll
+		case e.IsDir():
+			if strings.HasPrefix(e.Name(), ".") || slices.Contains(skippedDirs, e.Name()) || w.isCovered(p, true) || environment.Is(p) {
+				return fs.SkipDir
+			}
+		case !strings.HasPrefix(e.Name(), ".") && !w.isCovered(p, false):
+			if info, err := os.Stat(p); err == nil && info.Mode().IsRegular() && !w.isOwnOutput(info) && !visit(p, info) {
+				complete = false
+				return fs.SkipAll
+			}
+		}
+		return nil
+	})
+	return complete && err == nil, err
+}
+
+// isCovered reports whether a path needs no further watching: it is an input,
+// belongs to the records of a map, or is ignored.
+func (w *watcher) isCovered(path string, dir bool) bool {
+	return w.inputs.items[path] != nil || path == w.jobFile || w.isImage(path) || w.sidecars[path] || w.data != nil && w.data.set.HasFile(path) || w.isIgnored(path, dir, false)
+}
+
+// watchDoubtful leaves to pathWatcher the paths that tasks may read in place or write. The project as a
+// whole changes for too many other reasons, and gets a warning.
+func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *node, path string) {
+	declared := map[string]bool{} // directories for which `inputs` says what matters
+	for abs, it := range w.inputs.items {
+		for dir := filepath.Dir(abs); it.isDeclared() && !declared[dir]; dir = filepath.Dir(dir) {
+			declared[dir] = true
+		}
+	}
+	for _, found := range list {
+		switch {
+		case declared[found.Path]:
+		case !dirContains(found.Path, w.base) && !dirContains(found.Path, w.dir):
+			w.inPlaceOnly = append(w.inPlaceOnly, found)
+		default:
+			if complete, _ := w.eachUnwatched(ctx, found.Path, func(string, fs.FileInfo) bool { return false }); complete { // the caller sees the context end
+				continue
+			}
+			what := w.rel(found.Path)
+			if what == "." {
+				what = "the job file's directory"
+			}
+			w.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why),
+				"name what tasks read in `inputs` or reuse.watch"))
+		}
+	}
+}
+
+// watchSidecars mixes the sidecar files of a map over files into the identities of
+// their records. A sidecar has the record's name with one of endings, like the
+// label of an image, or is a companion (project.Companions). Tasks read
+// sidecars in place, like the records.
+func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
+	if w.data == nil {
+		return nil
+	}
+	set := w.data.set
+	others, err := filesBesideRecords(ctx, set)
+	if err != nil || len(others) == 0 {
+		return err
+	}
+	w.sidecars = map[string]bool{}
+	marks := map[uint64][]byte{}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		files := project.Companions(record.Path)
+		for _, ending := range endings {
+			files = append(files, record.Path+ending, strings.TrimSuffix(record.Path, filepath.Ext(record.Path))+ending)
+		}
+		for _, file := range files {
+			if !others[file] {
+				continue
+			}
+			if info, err := os.Stat(file); err == nil && info.Size() > 0 {
+				w.sidecars[file] = true
+				marks[i] = fmt.Appendf(marks[i], "%q %d %d\n", filepath.Base(file), info.Size(), info.ModTime().UnixNano())
+			}
+		}
+	}
+	return w.data.built.AddToIdentities(ctx, marks)
+}
+
+// filesBesideRecords returns what else is in the directories of a map over local files.
+func filesBesideRecords(ctx context.Context, set *dataset.Set) (map[string]bool, error) {
+	others, listed := map[string]bool{}, map[string]bool{}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		if record.Path == "" {
+			break // a table, or objects
+		}
+		if dir := filepath.Dir(record.Path); !listed[dir] {
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			listed[dir] = true
+			entries, _ := os.ReadDir(dir) // it was read a moment ago
+			for _, e := range entries {
+				others[filepath.Join(dir, e.Name())] = true
+			}
+		}
+		delete(others, record.Path)
+	}
+	return others, nil
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package compat
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/volley-batch/volley/internal/testing/porttest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
+)
+
+// storedRoot is where the directories were when the release wrote them.
+const storedRoot = "/tmp/volley-stored-0000000000"
+
+// TestStoredServers starts a coordinator and a worker on directories that a release left
+// when it was killed. Their journal is raised to today's format.
+func TestStoredServers(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, release string) { runScript(t, release, "servers") })
+}
+
+// TestStoredBackup begins a cluster with a backup that the release made.
+func TestStoredBackup(t *testing.T) {
+	t.Parallel()
+	runScript(t, "64990c2", "backup")
+}
+
+// TestStoredProject goes on with the work of a project whose .volley has journal format 7.
+func TestStoredProject(t *testing.T) {
+	t.Parallel()
+	runScript(t, "a31f7938", "project")
+}
+
+// runScript runs testdata/RELEASE/script/NAME.txt, with the stored directories in $STORED. Beside the
+// commands of testscript it has those of answers, and `await ARGS…`, which repeats `volley
+// ARGS…` until it succeeds. The condition [recording] holds while the release runs it.
+func runScript(t *testing.T, release, name string) {
+	t.Helper()
+	testdata, err := filepath.Abs(filepath.Join("testdata", release))
+	if err != nil {
+		t.Fatal(err)
+	}
+	answers := openAnswers(t, filepath.Join(testdata, "answers", name+".jsonl"))
+	stored := unpackServers(t, filepath.Join(testdata, "servers.tar.gz"))
+	testscript.Run(t, testscript.Params{
+		Files:               []string{filepath.Join(testdata, "script", name+".txt")},
+		RequireExplicitExec: true,
+		// A command waits for ever for a server that has died. This ends it, and shows the server's log.
+		Deadline: time.Now().Add(waittest.Patience),
+		Setup: func(e *testscript.Env) error {
+			e.Setenv("PATH", filepath.Dir(volley)+string(filepath.ListSeparator)+e.Getenv("PATH"))
+			e.Setenv("HOME", e.WorkDir)
+			e.Setenv("XDG_CONFIG_HOME", filepath.Join(e.WorkDir, "config"))
+			e.Setenv("STORED", stored)
+			e.Setenv("TESTDATA", testdata)
+			e.Setenv("VOLLEY_ADDR", porttest.Addr(t))
+			return nil
+		},
+		Condition: func(name string) (bool, error) {
+			if name != "recording" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return *recorded != "", nil
+		},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"answer": answers.check,
+			"ignore": answers.ignore,
+			"await": func(ts *testscript.TestScript, _ bool, args []string) {
+				waittest.Until(t, fmt.Sprint("volley ", args), func() bool { return ts.Exec("volley", args...) == nil })
+			},
+		},
+	})
+}
+
+// unpackServers returns a new folder with the stored directories.
+func unpackServers(t *testing.T, archive string) string {
+	t.Helper()
+	root := fmt.Sprintf("/tmp/volley-stored-%010d", rand.Uint32()) // as long as storedRoot
+	if err := os.Mkdir(root, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(root); err != nil {
+			t.Error(err)
+		}
+	})
+	if out, err := exec.CommandContext(t.Context(), "tar", "-C", root, "-xzf", archive).CombinedOutput(); err != nil {
+		t.Fatalf("tar: %v\n%s", err, out)
+	}
+	relocateSpool(t, filepath.Join(root, "worker/supervisor/spool/0000000000000001.spool"), root)
+	return root
+}
+
+// relocateSpool replaces storedRoot in the supervisor's spool, which names working directories
+// by absolute paths. It uses no code of today, so all else stays as the release wrote it: frames
+// of a length, a CRC-32C and a body.
+func relocateSpool(t *testing.T, path, root string) {
+	t.Helper()
+	spool, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spool = bytes.ReplaceAll(spool, []byte(storedRoot), []byte(root))
+	for rest := spool; len(rest) > 0; {
+		end := 8 + binary.LittleEndian.Uint32(rest)
+		binary.LittleEndian.PutUint32(rest[4:], crc32.Checksum(rest[8:end], crc32.MakeTable(crc32.Castagnoli)))
+		rest = rest[end:]
+	}
+	if err := os.WriteFile(path, spool, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

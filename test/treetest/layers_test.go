@@ -1,0 +1,502 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package treetest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layer says what the packages in one folder may import of ours. The table
+// runs from the bottom to the top: a row names only earlier rows, so that no
+// arrow can run up.
+type layer struct {
+	// A package belongs to the row with the longest folder that contains it,
+	// so a new package counts to the top of its parent, and nothing below may
+	// use it before somebody places it.
+	folder string
+	// Folders of rows that its packages may import, beside each other.
+	allow []string
+	// What its tests may import as well.
+	tests []string
+	// Later rows that its external tests may import, because it only works against a whole server.
+	testsAbove []string
+	// Siblings may not import each other: each stands alone.
+	apart bool
+	// Printed when the rule is broken.
+	reason string
+}
+
+var layers = []layer{
+	{folder: "proto", reason: "the contract; generated code depends on nothing of ours"},
+	{folder: "internal", allow: []string{"proto"}, reason: "plumbing that every layer may use cannot know a layer"},
+	{folder: "worker/internal/robots", allow: []string{"internal"}, reason: "it reads robots.txt, and makes no request"},
+	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
+	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
+	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
+	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
+	{folder: "internal/job/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
+	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
+	{
+		folder: "internal/data/dataset", allow: []string{"proto", "sharding", "internal", "internal/data/dataset/remote"},
+		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
+	},
+	{
+		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/definition", "internal/job/project", "internal/data/dataset", "internal/data/dataset/remote"},
+		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
+	},
+	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
+	{
+		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
+		reason: "the worker's rules are pure, so that the agent, the simulator, the load driver and the test worker can share them",
+	},
+	{
+		folder: "coordinator/journal", allow: []string{"internal"},
+		reason: "the journal knows bytes only; knowing entries would tie consensus to the state's format",
+	},
+	{
+		folder: "coordinator/blob", allow: []string{"proto", "internal"},
+		reason: "snapshotted files by digest; it knows no job",
+	},
+	{
+		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal", "internal/job/definition"},
+		reason: "state is a pure function of the journal's entries",
+	},
+	{
+		folder: "coordinator/scheduler", allow: []string{"proto", "sharding", "internal", "coordinator/state"},
+		reason: "Plan(view, now) is pure: it reads the state and decides",
+	},
+	{
+		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
+		reason: "the authority for limits is driven by the state, not by a session",
+	},
+	{folder: "coordinator/eventlog", allow: []string{"proto", "internal", "coordinator/state"}, tests: []string{"sharding"}, reason: "it keeps events, and knows neither who makes them nor who reads them"},
+	{
+		folder: "coordinator/engine",
+		allow: []string{
+			"proto", "sharding", "internal",
+			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
+		},
+		reason: "the loop knows what it drives, and nothing of who asks",
+	},
+	{
+		folder: "coordinator/rpccode", allow: []string{"coordinator/state", "coordinator/engine"},
+		reason: "it names errors for the services, and serves nothing",
+	},
+	{folder: "coordinator/imageshare", allow: []string{"proto"}, reason: "pure: reports of nodes in, orders out"},
+	{
+		folder: "coordinator/dispatch",
+		allow: []string{
+			"proto", "sharding", "internal",
+			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare",
+		},
+		tests:  []string{"coordinator/journal", "worker/core"},
+		reason: "worker sessions turn messages into commands for the engine; durability is the engine's business",
+	},
+	{
+		folder: "coordinator/forward", allow: []string{"proto", "internal"},
+		reason: "it carries calls from one coordinator to another, whatever they are about",
+	},
+	{
+		folder: "coordinator/auth",
+		allow:  []string{"proto", "sharding", "internal", "coordinator/state", "coordinator/engine", "coordinator/rpccode"},
+		reason: "who calls is decided before what is called: it knows no service but its own",
+	},
+	{folder: "client", allow: []string{"proto", "internal"}, reason: "others import the client; it must not bring a server"},
+	{
+		folder: "cmd/internal/tasklog", allow: []string{"proto", "internal", "client"},
+		reason: "it reads output through the client, as any other program would",
+	},
+	{
+		folder: "cmd/internal/progress", allow: []string{"proto", "internal", "client"},
+		reason: "the live view watches a job through the client, as any other program would",
+	},
+	{
+		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/job/definition", "internal"},
+		testsAbove: []string{"worker", "worker/output", "coordinator", "coordinator/api"}, tests: []string{"client", "internal/aws/awsstack"},
+		reason: "a second face on the same commands, never a second engine",
+	},
+	{
+		folder: "coordinator/sim",
+		allow: []string{
+			"proto", "sharding", "internal", "worker/core",
+			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/eventlog",
+		},
+		reason: "it runs the pure parts of coordinator and worker against each other, without goroutines",
+	},
+	{
+		folder: "coordinator/starttime", allow: []string{"proto", "internal", "coordinator/state"},
+		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
+		reason: "it guesses from a copy of the state; no decision may depend on it",
+	},
+	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal"}, reason: "pure: specs and times of jobs in, verdicts out"},
+	{
+		folder: "coordinator/internal/request",
+		allow:  []string{"proto", "internal", "coordinator/blob", "coordinator/state", "coordinator/engine", "coordinator/rpccode", "coordinator/auth"},
+		reason: "callers, ids and errors are the same for every call; it knows none of the calls",
+	},
+	{
+		folder: "coordinator/internal/points", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote"},
+		reason: "points follow from a spec and its data; it knows no state",
+	},
+	{
+		folder: "coordinator/internal/jobspec",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition",
+			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
+		},
+		reason: "a spec is checked by itself, without other jobs or their results",
+	},
+	{
+		folder: "coordinator/internal/jobresults",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/data/dataset",
+			"coordinator/blob", "coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
+		},
+		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
+	},
+	{
+		folder: "coordinator/internal/planner",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/data/dataset", "coordinator/blob", "coordinator/state",
+			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
+		},
+		reason: "it completes a submit that was checked, and serves no call",
+	},
+	{
+		folder: "coordinator/api",
+		allow: []string{
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
+			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
+			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
+			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing",
+			"coordinator/auth",
+		},
+		tests:  []string{"coordinator/journal", "client"},
+		reason: "services turn requests into commands; they do not reach around the engine to the journal",
+	},
+	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
+	{folder: "test/turntest", allow: []string{"worker/proctree"}, reason: "it stops and continues programs, whatever they are"},
+	{folder: "worker/taskfile", reason: "it opens files, and knows a task only by the name of its directory"},
+	{folder: "worker/stage", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/uvproject", allow: []string{"proto", "worker/stage"}, reason: "copies of the files of a job; it starts no process"},
+	{folder: "worker/vfork", reason: "it is initialized before package syscall"},
+	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree", "worker/vfork"}, apart: true, reason: "one concern each: the agent wires them"},
+	{
+		folder: "worker/sandbox", allow: []string{"proto", "internal", "worker/runner", "worker/taskfile", "worker/uvproject"},
+		reason: "it confines the runner's tasks, and starts them in images",
+	},
+	{folder: "worker/output", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/spool", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/gpu", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots"}, apart: true, reason: "one concern each: the agent wires them"},
+	{
+		folder: "cmd/internal/taskclient", allow: []string{"client", "worker/limit"},
+		reason: "it runs inside a task, and knows only the worker's line protocol",
+	},
+	{folder: "worker/selfreport", allow: []string{"internal", "worker/taskfile"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/fetch", allow: []string{"sharding", "internal/data/dataset/remote", "worker/stage"}, tests: []string{"internal"}, reason: "it downloads the objects of records; which task has them, it is told"},
+	{folder: "worker/workdir", allow: []string{"worker/stage"}, reason: "directories with the files of a job; it knows no process"},
+	{folder: "worker/retention", allow: []string{"internal", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
+	{folder: "worker/script", allow: []string{"proto", "sharding", "worker/stage"}, reason: "a job's text becomes a command line and a file"},
+	{
+		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/runner", "worker/spool"},
+		reason: "it runs processes for an agent, and knows no job",
+	},
+	{
+		folder: "worker/saver", allow: []string{"proto", "internal", "worker/checkpoint"},
+		reason: "it decides when a directory is saved, and knows no slot, process or session",
+	},
+	{
+		folder: "worker/peer", allow: []string{"proto", "internal", "worker/checkpoint", "worker/runner"},
+		reason: "it carries programs and blocks between workers; which rank runs here is the agent's business",
+	},
+	{
+		folder: "worker/logs", allow: []string{"proto", "internal", "worker/output"},
+		reason: "it reads what tasks have printed, and knows no task that runs",
+	},
+	{
+		folder: "worker/devices", allow: []string{"proto", "internal", "worker/gpu", "worker/core"},
+		reason: "it counts what is free of each GPU; which task starts is the agent's business",
+	},
+	{
+		folder: "worker/multinode", allow: []string{"proto", "sharding", "internal", "worker/script"},
+		reason: "it describes ranks; when they start is the agent's business",
+	},
+	{
+		folder: "worker/tasksample", allow: []string{"proto", "worker/gpu", "worker/saver", "worker/proctree"},
+		reason: "it measures the tasks that it is told of, and changes nothing",
+	},
+	{folder: "worker/records", allow: []string{"proto", "sharding", "internal", "worker/taskfile"}, reason: "it follows the records of a task, and starts no process"},
+	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
+	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
+	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
+	{
+		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
+		reason: "it serves the lines of a task, and knows no process or job",
+	},
+	{
+		folder: "worker/executor",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
+			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
+			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
+			"worker/imagestore", "worker/taskfile", "worker/uvproject",
+		},
+		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
+	},
+	{
+		folder: "worker",
+		allow: []string{
+			"proto", "sharding", "internal",
+			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/limit",
+			"worker/multinode", "worker/selfreport", "worker/inputcheck", "worker/workdir", "worker/script", "worker/retention",
+			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample",
+			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore",
+		},
+		tests:  []string{"internal/data/dataset"},
+		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",
+	},
+	{
+		folder: "coordinator", allow: []string{
+			"proto", "sharding", "internal",
+			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
+			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
+		},
+		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
+		reason: "the server wires the coordinator; workers and clients reach it through the wire only",
+	},
+	{
+		folder: "test/agree", tests: []string{"proto", "client", "worker", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
+		reason: "it holds coordinator and worker against each other from outside, as they are",
+	},
+	{
+		folder: "test/e2e", allow: []string{"proto", "internal", "client"}, tests: []string{"test/turntest"},
+		reason: "end-to-end tests see what a user sees: the binary and the client",
+	},
+	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
+	{
+		folder: "test/compat", tests: []string{"internal"},
+		reason: "it starts the binary: what users of the last release would see",
+	},
+	{
+		folder: "test/nemesis", allow: []string{"proto", "internal", "client"},
+		reason: "it starts the binary and asks through the client; what it finds, a user would find",
+	},
+	{
+		folder: "test/nemesis/survive", tests: []string{"internal", "worker/checkpoint"},
+		reason: "it starts the binary, and fetches thousands of checkpoints in the end: a process for each would take hours",
+	},
+	{
+		folder: "embedded",
+		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/executor", "worker/imagestore"},
+		reason: "coordinator and worker in one process are wired from their tops, as in two",
+	},
+	{
+		folder: "cmd/internal/doctor",
+		allow: []string{
+			"proto", "internal", "client", "sharding",
+			"coordinator/journal", "coordinator/state", "worker/spool", "worker/output", "worker/gpu",
+		},
+		tests:  []string{"embedded"},
+		reason: "it reads what the servers have written with the code that wrote it, without the servers",
+	},
+	{
+		folder: "bench/load",
+		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/core"},
+		reason: "the load driver meets coordinator and worker at their tops and over the wire: what it measures is what users run",
+	},
+	{
+		folder: "cmd/internal/submit",
+		allow:  []string{"proto", "sharding", "internal", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
+	},
+	{
+		folder: "cmd", allow: []string{
+			"proto", "sharding", "internal/...", "embedded", "bench/load",
+			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
+			"client", "coordinator/...", "worker/...", "cmd/internal/submit",
+		},
+		reason: "commands sit on top; benchmarks and examples are not part of the binary",
+	},
+	{
+		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
+		reason: "benchmarks may measure anything",
+	},
+	{
+		folder: "examples", tests: []string{"internal", "internal/job/jobfile"},
+		reason: "a user's program runs under volley and knows nothing of it",
+	},
+}
+
+// layerOf is the position of the row of a package, -1 without one.
+func layerOf(rows []layer, name string) int {
+	best := -1
+	for i, row := range rows {
+		if under(name, row.folder) && (best < 0 || len(row.folder) > len(rows[best].folder)) {
+			best = i
+		}
+	}
+	return best
+}
+
+// checkLayers names every import of ours that runs against the table.
+func checkLayers(rows []layer, graph []pkg, known func(string) bool) []string {
+	var bad []string
+	for _, p := range graph {
+		at := layerOf(rows, p.name)
+		if at < 0 {
+			bad = append(bad, fmt.Sprintf("%s has no row in the table of layers: place it", p.name))
+			continue
+		}
+		row := rows[at]
+		check := func(imports, allow []string, what string) {
+			for _, target := range imports {
+				if !known(target) || target == p.name {
+					continue
+				}
+				to := layerOf(rows, target)
+				same := to == at && !row.apart
+				sub := row.apart && under(target, row.folder)
+				if same || sub || (to >= 0 && allows(rows, allow, to)) {
+					continue
+				}
+				bad = append(bad, fmt.Sprintf("%s%s imports %s: %s", p.name, what, target, row.reason))
+			}
+		}
+		allow := row.allow
+		if isTestHelper(p.name) {
+			allow = slices.Concat(row.allow, row.tests)
+		}
+		check(p.imports, allow, "")
+		check(p.testImports, slices.Concat(row.allow, row.tests, row.testsAbove), " (test)")
+	}
+	return bad
+}
+
+// allows says whether a list of folders names the row at position to. A name
+// means that row alone ("internal" is not "internal/job/jobfile"); with /... it
+// means the rows below as well.
+func allows(rows []layer, allow []string, to int) bool {
+	return slices.ContainsFunc(allow, func(name string) bool {
+		folder, all := strings.CutSuffix(name, "/...")
+		return rows[to].folder == folder || all && under(rows[to].folder, folder)
+	})
+}
+
+func TestLayers(t *testing.T) {
+	t.Parallel()
+	g := treeGraph(t)
+	for _, bad := range checkLayers(layers, g, inGraph(g)) {
+		t.Error(bad)
+	}
+}
+
+// TestLayerTable holds the table itself to its order.
+func TestLayerTable(t *testing.T) {
+	t.Parallel()
+	seen := make(map[string]bool)
+	for at, row := range layers {
+		if row.reason == "" {
+			t.Errorf("%s: no reason", row.folder)
+		}
+		if seen[row.folder] {
+			t.Errorf("%s: two rows", row.folder)
+		}
+		for _, name := range slices.Concat(row.allow, row.tests) {
+			if !seen[strings.TrimSuffix(name, "/...")] {
+				t.Errorf("%s may import %s, which is not an earlier row", row.folder, name)
+			}
+			for to := at + 1; to < len(layers); to++ {
+				if allows(layers, []string{name}, to) {
+					t.Errorf("%s may import %s through %s: an arrow up", row.folder, layers[to].folder, name)
+				}
+			}
+		}
+		seen[row.folder] = true
+	}
+}
+
+// folderOrder has the top-level folders and the groups of internal, from the bottom to the top, as in the
+// picture of ARCHITECTURE.md.
+var folderOrder = []string{
+	"proto", "sharding",
+	"internal/testing", "internal/text", "internal/sys", "internal/data", "internal/image", "internal/cluster", "internal/job", "internal/aws",
+	"client", "worker", "coordinator", "embedded", "bench/load", "cmd", "test", "bench", "examples",
+}
+
+func TestFoldersImportDownwards(t *testing.T) {
+	t.Parallel()
+	position := func(name string) int {
+		return slices.IndexFunc(folderOrder, func(folder string) bool { return under(name, folder) })
+	}
+	g := treeGraph(t)
+	for _, p := range g {
+		if position(p.name) < 0 {
+			t.Errorf("%s is in none of the folders %v", p.name, folderOrder)
+		}
+		for _, target := range slices.Concat(p.imports, p.testImports) {
+			if inGraph(g)(target) && position(target) > position(p.name) {
+				t.Errorf("%s imports %s, which is above it", p.name, target)
+			}
+		}
+	}
+}
+
+func inGraph(graph []pkg) func(string) bool {
+	return func(name string) bool {
+		return slices.ContainsFunc(graph, func(p pkg) bool { return p.name == name })
+	}
+}
+
+func TestLayersFindViolations(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name string
+		pkg  pkg
+		want bool
+	}{
+		{"state down", pkg{name: "coordinator/state", imports: []string{"proto/volley/v1", "sharding", "internal/id", "fmt"}}, false},
+		{"state up", pkg{name: "coordinator/state", imports: []string{"coordinator/scheduler"}}, true},
+		{"state to an unplaced package", pkg{name: "coordinator/state", imports: []string{"coordinator/new"}}, true},
+		{"state's test up", pkg{name: "coordinator/state", testImports: []string{"coordinator/engine"}}, true},
+		{"journal alone", pkg{name: "coordinator/journal", imports: []string{"proto/volley/v1"}}, true},
+		{"journal and its suite", pkg{name: "coordinator/journal/raft", testImports: []string{"coordinator/journal/journaltest"}}, false},
+		{"state to a special plumbing", pkg{name: "coordinator/state", imports: []string{"internal/job/jobfile"}}, true},
+		{"command to a special plumbing", pkg{name: "cmd/volley", imports: []string{"internal/job/jobfile", "cmd/internal/progress"}}, false},
+		{"helper of tests", pkg{name: "coordinator/dispatch/dispatchtest", imports: []string{"coordinator/journal"}}, false},
+		{"service to journal", pkg{name: "coordinator/dispatch", imports: []string{"coordinator/journal"}}, true},
+		{"engine down", pkg{name: "coordinator/engine", imports: []string{"coordinator/state", "coordinator/journal"}}, false},
+		{"engine up", pkg{name: "coordinator/engine", imports: []string{"coordinator/dispatch"}}, true},
+		{"server down", pkg{name: "coordinator", imports: []string{"coordinator/api", "coordinator/new"}}, false},
+		{"server to worker", pkg{name: "coordinator", imports: []string{"worker"}}, true},
+		{"server's test to worker", pkg{name: "coordinator", testImports: []string{"worker"}}, false},
+		{"worker to coordinator", pkg{name: "worker", imports: []string{"coordinator/state"}}, true},
+		{"worker's test to coordinator", pkg{name: "worker", testImports: []string{"coordinator"}}, true},
+		{"worker down", pkg{name: "worker", imports: []string{"worker/runner", "worker/output"}}, false},
+		{"runner beside", pkg{name: "worker/runner", imports: []string{"worker/output"}}, true},
+		{"runner within", pkg{name: "worker/runner", imports: []string{"worker/runner/cgroup"}}, false},
+		{"client to server", pkg{name: "client", imports: []string{"coordinator/api"}}, true},
+		{"sharding to plumbing", pkg{name: "sharding", imports: []string{"internal/id"}}, true},
+		{"command", pkg{name: "cmd/volley", imports: []string{"client", "coordinator", "worker", "sharding"}}, false},
+		{"command to benchmark", pkg{name: "cmd/volley", imports: []string{"bench"}}, true},
+		{"example", pkg{name: "examples/digits", imports: []string{"client"}}, true},
+		{"no row", pkg{name: "util"}, true},
+	}
+	known := func(name string) bool { return name != "fmt" }
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			bad := checkLayers(layers, []pkg{tt.pkg}, known)
+			if got := len(bad) > 0; got != tt.want {
+				t.Errorf("violation found: %v, want %v (%q)", got, tt.want, bad)
+			}
+		})
+	}
+}
