@@ -60,7 +60,7 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
 .PHONY: build
 build: ## Build bin/volley
-	CGO_ENABLED=$(CGO) $(GO) build -o bin/volley ./cmd/volley
+	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w' -o bin/volley ./cmd/volley
 
 # Without the commit in them, they change only with their source, and their results stay done.
 .PHONY: examples
@@ -90,7 +90,7 @@ deps: ## Install system packages that the tests need
 	done; \
 	if [ "$$(uname)" != Linux ]; then echo 'nothing to install: tests of Linux alone say that they are left out'; \
 	elif [ -z "$$missing" ]; then echo 'all that the tests need is there'; \
-	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
+	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then echo "installing with apt-get, for the tests:$$missing"; apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
 	else echo "missing, and the tests that need them say so:$$missing"; fi
 
 # Tests run in four groups, side by side, and each test is in one of them. Only the race
