@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -69,6 +71,13 @@ run: echo "$VOLLEY_INDEX $VOLLEY_NODE" >> %s/short.txt
 	if after := c.lines("long.txt"); len(after) != 4 {
 		t.Errorf("the long tasks were started %d times: %v", len(after), after)
 	}
+	// A new leader waits ten minutes for a worker that it has not heard from.
+	waittest.UntilContext(ctx, t, "w1 has connected again", func() bool {
+		nodes, _ := cl.Nodes(ctx)
+		return slices.ContainsFunc(nodes, func(n *volleyv1.Node) bool {
+			return n.GetName() == "w1" && n.GetState() == volleyv1.NodeState_NODE_STATE_READY
+		})
+	})
 	c.killWorker("w1")
 	job := c.waitFor(ctx, shortID, terminal)
 

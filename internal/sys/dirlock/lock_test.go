@@ -171,7 +171,10 @@ func TestMovedOrDeletedDirectoryIsNotLost(t *testing.T) {
 		l, moved := acquireAfter(t, 0, path, Options{}), filepath.Join(t.TempDir(), "moved")
 		must(t, os.Rename(filepath.Dir(path), moved))
 		<-time.After(abandonedAfter + pollInterval)
-		if age := time.Since(l.lastBeat); age > beatInterval {
+		l.mu.Lock()
+		age := time.Since(l.lastBeat)
+		l.mu.Unlock()
+		if age > beatInterval {
 			t.Errorf("no heartbeat for %v", age)
 		}
 		must(t, os.RemoveAll(moved))
