@@ -101,10 +101,16 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		}
 		if !j.Reuses() {
 			hints[j] = earlierCheckpointHint(ctx, s, j.Spec, j.Size, "--reuse, or ")
-		} else if j.Spec.GetCheckpoint() != nil {
-			if p, err := submitter.Plan(ctx, j); err == nil && p.GetChanged() > 0 { // Submit reports the error
+		} else if j.Spec.GetCheckpoint() != nil || len(j.Spec.GetProvenance().GetWatched()) > 0 || len(j.Spec.GetDependsOn()) > 0 {
+			p, _ := submitter.Plan(ctx, j) // Submit reports the error
+			if p.GetChanged() > 0 {
 				hints[j] = earlierCheckpointHint(ctx, s, j.Spec, j.Size, "")
 			}
+			// The plan does not know of the dependencies that this command is about to submit.
+			if p != nil && j != jobs[0] {
+				p.Hints = slices.DeleteFunc(p.Hints, func(hint string) bool { return !strings.Contains(hint, "`reuse: ") })
+			}
+			printPlanHints(a.err, j.Loaded, p)
 		}
 		if queue := j.Spec.GetQueue(); !checkedQueues[queue] {
 			checkedQueues[queue] = true

@@ -188,11 +188,7 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 		// A moved environment is recorded as it was before the move, but not by clients without provenance.
 		return bytes.Equal(was.GetDigest(), is.GetDigest()) && (was != nil || len(is.GetDigest()) == 0) || j.hasSameInput(c.now, path)
 	}
-	isFolder := is.FileSize == nil
-	lacksRecord := was == nil && !c.now.hasInput(path) && (!j.recordsLike(c.now) || is.GetAlwaysInput()) ||
-		was == nil && j.Spec.GetProvenance() == nil && !is.GetCopied() // older clients found fewer inputs
-	hasOtherRecord := was != nil && isFolder && !j.recordsLike(c.now) && j.Spec.GetProvenance() != nil && !bytes.Equal(was.GetDigest(), is.GetDigest())
-	if lacksRecord || hasOtherRecord {
+	if !c.hasComparableRecord(j, is) {
 		return c.isUnchangedByTime(j, is, v)
 	}
 	if was == nil {
@@ -224,10 +220,23 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 		return h.nextIsCurrent
 	case !h.stateIsCurrent && j.mayHaveWritten(path, changedAt):
 		v.Hints = append(v.Hints, ignoreHint(h.next, j.ID))
-	case isFolder || len(is.GetTasks()) > 0:
+	case is.FileSize == nil || len(is.GetTasks()) > 0:
 		return false // it was changed back; workers tell of other files which tasks that has concerned
 	}
 	return h.stateIsCurrent
+}
+
+// hasComparableRecord reports whether what a job has recorded of a path, or has not, tells its state then.
+func (c *comparer) hasComparableRecord(j *Job, is *volleyv1.WatchedPath) bool {
+	was := j.recordedPaths()[is.GetPath()]
+	switch {
+	case j.Spec.GetProvenance() == nil: // such clients found fewer paths, but all that tasks got copies of
+		return was != nil || is.GetCopied()
+	case was == nil: // it did not exist, unless reuse.watch or reuse.ignore has changed
+		return c.now.hasInput(is.GetPath()) || j.recordsLike(c.now) && !is.GetAlwaysInput()
+	default: // the digest of a folder depends on what is ignored
+		return is.FileSize != nil || j.recordsLike(c.now) || bytes.Equal(was.GetDigest(), is.GetDigest())
+	}
 }
 
 // isUnchangedByTime is isUnchanged for a job without a record of the path that could be compared.
