@@ -461,7 +461,12 @@ type SubmitJobRequest struct {
 	Reuse bool `protobuf:"varint,3,opt,name=reuse,proto3" json:"reuse,omitempty"`
 	// With `reuse`: also reuse results that another command, program or
 	// environment produced for the same parameters or records.
-	KeepDone      bool `protobuf:"varint,4,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	KeepDone bool `protobuf:"varint,4,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	// The id of a deferred job of the caller whose dependencies are satisfied. No
+	// job is created: that one gets the spec, but keeps its name, queue, group,
+	// priority, placement, secrets and dependencies. If it is complete already, the
+	// response says `existed`. The idempotency key is not stored.
+	CompletesJob  string `protobuf:"bytes,110,opt,name=completes_job,json=completesJob,proto3" json:"completes_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +527,13 @@ func (x *SubmitJobRequest) GetKeepDone() bool {
 		return x.KeepDone
 	}
 	return false
+}
+
+func (x *SubmitJobRequest) GetCompletesJob() string {
+	if x != nil {
+		return x.CompletesJob
+	}
+	return ""
 }
 
 type SubmitJobResponse struct {
@@ -678,8 +690,11 @@ type PlanJobResponse struct {
 	Outputs []string `protobuf:"bytes,15,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	// False: a coordinator is of a version that ignores JobSpec.provenance.
 	KnowsProvenance bool `protobuf:"varint,16,opt,name=knows_provenance,json=knowsProvenance,proto3" json:"knows_provenance,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set for a spec that is deferred. Of the other fields only live_job_id and
+	// same_work are set then.
+	Deferred      *DeferredPlan `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -824,6 +839,68 @@ func (x *PlanJobResponse) GetKnowsProvenance() bool {
 	return false
 }
 
+func (x *PlanJobResponse) GetDeferred() *DeferredPlan {
+	if x != nil {
+		return x.Deferred
+	}
+	return nil
+}
+
+// DeferredPlan says whether a deferred spec can be finished now.
+type DeferredPlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// JobSpec.depends_on, with ids.
+	DependsOn []*Dependency `protobuf:"bytes,1,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
+	// For how many milliseconds all have been satisfied, at least. Unset: some are not.
+	SatisfiedMs   *int64 `protobuf:"varint,2,opt,name=satisfied_ms,json=satisfiedMs,proto3,oneof" json:"satisfied_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeferredPlan) Reset() {
+	*x = DeferredPlan{}
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeferredPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeferredPlan) ProtoMessage() {}
+
+func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeferredPlan.ProtoReflect.Descriptor instead.
+func (*DeferredPlan) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeferredPlan) GetDependsOn() []*Dependency {
+	if x != nil {
+		return x.DependsOn
+	}
+	return nil
+}
+
+func (x *DeferredPlan) GetSatisfiedMs() int64 {
+	if x != nil && x.SatisfiedMs != nil {
+		return *x.SatisfiedMs
+	}
+	return 0
+}
+
 // RunReason says why consecutive tasks have to run.
 type RunReason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -837,7 +914,7 @@ type RunReason struct {
 
 func (x *RunReason) Reset() {
 	*x = RunReason{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +926,7 @@ func (x *RunReason) String() string {
 func (*RunReason) ProtoMessage() {}
 
 func (x *RunReason) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +939,7 @@ func (x *RunReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunReason.ProtoReflect.Descriptor instead.
 func (*RunReason) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RunReason) GetFirst() uint64 {
@@ -902,7 +979,7 @@ type RecordPlan struct {
 
 func (x *RecordPlan) Reset() {
 	*x = RecordPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +991,7 @@ func (x *RecordPlan) String() string {
 func (*RecordPlan) ProtoMessage() {}
 
 func (x *RecordPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +1004,7 @@ func (x *RecordPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
 func (*RecordPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RecordPlan) GetTotal() uint64 {
@@ -993,7 +1070,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1082,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1095,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -1070,7 +1147,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1159,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1172,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -1137,7 +1214,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1226,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1239,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -1224,7 +1301,7 @@ type ReusedTasks struct {
 
 func (x *ReusedTasks) Reset() {
 	*x = ReusedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1313,7 @@ func (x *ReusedTasks) String() string {
 func (*ReusedTasks) ProtoMessage() {}
 
 func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1326,7 @@ func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedTasks.ProtoReflect.Descriptor instead.
 func (*ReusedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReusedTasks) GetFirst() uint64 {
@@ -1302,7 +1379,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1391,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1404,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1420,7 +1497,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1509,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1522,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1578,7 +1655,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1667,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1680,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1632,7 +1709,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1721,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1734,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -1698,7 +1775,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1787,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1800,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -1751,7 +1828,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1840,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1853,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -1802,7 +1879,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1891,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1904,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -1848,7 +1925,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1937,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1950,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -1898,7 +1975,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +1987,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2000,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 type TerminateJobRequest struct {
@@ -1936,7 +2013,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2025,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2038,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -1986,7 +2063,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2075,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2088,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 type RerunJobRequest struct {
@@ -2025,7 +2102,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2114,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2127,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -2076,7 +2153,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2165,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2178,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2121,7 +2198,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2210,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2223,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2164,7 +2241,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2253,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2266,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 type ReadLogsRequest struct {
@@ -2217,7 +2294,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2306,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2319,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -2311,7 +2388,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2400,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2413,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -2389,7 +2466,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2478,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2491,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -2471,7 +2548,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2560,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2573,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -2524,7 +2601,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2613,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2626,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -2580,7 +2657,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2669,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2682,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -2657,7 +2734,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2746,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2759,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2750,7 +2827,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2839,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2852,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -2836,7 +2913,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +2925,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +2938,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -2889,7 +2966,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2978,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2991,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -2981,7 +3058,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3070,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3083,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -3063,7 +3140,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3152,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3165,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -3116,7 +3193,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3205,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3218,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3183,7 +3260,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3195,7 +3272,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3208,7 +3285,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -3281,7 +3358,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3293,7 +3370,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3306,7 +3383,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3352,7 +3429,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3441,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3377,7 +3454,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 type ListNodesResponse struct {
@@ -3392,7 +3469,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3481,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3494,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3489,7 +3566,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3578,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3591,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Node) GetId() string {
@@ -3735,7 +3812,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3824,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3837,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3810,7 +3887,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3899,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3912,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3890,7 +3967,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +3979,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +3992,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -3935,7 +4012,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4024,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4037,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -3997,7 +4074,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4086,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4099,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -4166,7 +4243,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4255,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4268,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4284,7 +4361,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4296,7 +4373,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4309,7 +4386,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4337,7 +4414,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4426,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4439,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4414,7 +4491,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4503,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4516,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4569,7 +4646,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4658,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4671,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4661,7 +4738,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4750,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4763,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4802,7 +4879,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4814,7 +4891,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4827,7 +4904,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 type GetServerInfoResponse struct {
@@ -4863,7 +4940,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +4952,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +4965,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -5001,7 +5078,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +5090,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +5103,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -5089,7 +5166,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5178,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5191,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -5162,7 +5239,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5251,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5264,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5206,7 +5283,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5218,7 +5295,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5231,7 +5308,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5252,7 +5329,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5264,7 +5341,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5277,7 +5354,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5302,7 +5379,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5391,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5404,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 type GetBlobRequest struct {
@@ -5339,7 +5416,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5428,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5441,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5383,7 +5460,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5395,7 +5472,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5408,7 +5485,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5422,19 +5499,20 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\x96\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
 	"\x05reuse\x18\x03 \x01(\bR\x05reuse\x12\x1b\n" +
-	"\tkeep_done\x18\x04 \x01(\bR\bkeepDone\"f\n" +
+	"\tkeep_done\x18\x04 \x01(\bR\bkeepDone\x12#\n" +
+	"\rcompletes_job\x18n \x01(\tR\fcompletesJob\"f\n" +
 	"\x11SubmitJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12 \n" +
 	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"U\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
-	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\x92\x04\n" +
+	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\xc7\x04\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -5456,7 +5534,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"runReasons\x12\x14\n" +
 	"\x05hints\x18\x0e \x03(\tR\x05hints\x12\x18\n" +
 	"\aoutputs\x18\x0f \x03(\tR\aoutputs\x12)\n" +
-	"\x10knows_provenance\x18\x10 \x01(\bR\x0fknowsProvenance\"O\n" +
+	"\x10knows_provenance\x18\x10 \x01(\bR\x0fknowsProvenance\x123\n" +
+	"\bdeferred\x18n \x01(\v2\x17.volley.v1.DeferredPlanR\bdeferred\"}\n" +
+	"\fDeferredPlan\x124\n" +
+	"\n" +
+	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
+	"\fsatisfied_ms\x18\x02 \x01(\x03H\x00R\vsatisfiedMs\x88\x01\x01B\x0f\n" +
+	"\r_satisfied_ms\"O\n" +
 	"\tRunReason\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x16\n" +
@@ -5945,7 +6029,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5958,192 +6042,195 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 8: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 9: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 10: volley.v1.PlanJobResponse
-	(*RunReason)(nil),                // 11: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 12: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 13: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 14: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 15: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 16: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 17: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 18: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 19: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 20: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 21: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 22: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 23: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 24: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 25: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 26: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 27: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 28: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 29: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 30: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 31: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 32: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 33: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 34: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 35: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 36: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 37: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 38: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 39: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 40: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 41: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 42: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 43: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 44: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 45: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 46: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 47: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 48: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 49: volley.v1.Node
-	(*DiskShortage)(nil),             // 50: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 51: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 52: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 53: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 54: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 55: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 56: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 57: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 58: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 59: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 60: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 61: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 62: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 63: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 64: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 65: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 66: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 67: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 68: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 69: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 70: volley.v1.GetBlobResponse
-	nil,                              // 71: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 72: volley.v1.JobSpec
-	(*Job)(nil),                      // 73: volley.v1.Job
-	(*Child)(nil),                    // 74: volley.v1.Child
+	(*DeferredPlan)(nil),             // 11: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 12: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 13: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 14: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 15: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 16: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 17: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 18: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 19: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 20: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 21: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 22: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 23: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 24: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 25: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 26: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 27: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 28: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 29: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 30: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 31: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 32: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 33: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 34: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 35: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 36: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 37: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 38: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 39: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 40: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 41: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 42: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 43: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 44: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 45: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 46: volley.v1.ExplainJobResponse
+	(*FailureGroup)(nil),             // 47: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 48: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 49: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 50: volley.v1.Node
+	(*DiskShortage)(nil),             // 51: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 52: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 53: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 54: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 55: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 56: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 57: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 58: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 59: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 60: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 61: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 62: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 63: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 64: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 65: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 66: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 67: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 68: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 69: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 70: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 71: volley.v1.GetBlobResponse
+	nil,                              // 72: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 73: volley.v1.JobSpec
+	(*Job)(nil),                      // 74: volley.v1.Job
 	(*Dependency)(nil),               // 75: volley.v1.Dependency
-	(JobState)(0),                    // 76: volley.v1.JobState
-	(*Label)(nil),                    // 77: volley.v1.Label
-	(*Turn)(nil),                     // 78: volley.v1.Turn
-	(BlockCause)(0),                  // 79: volley.v1.BlockCause
-	(*Resources)(nil),                // 80: volley.v1.Resources
-	(*ImageSupport)(nil),             // 81: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 82: volley.v1.Saving
+	(*Child)(nil),                    // 76: volley.v1.Child
+	(JobState)(0),                    // 77: volley.v1.JobState
+	(*Label)(nil),                    // 78: volley.v1.Label
+	(*Turn)(nil),                     // 79: volley.v1.Turn
+	(BlockCause)(0),                  // 80: volley.v1.BlockCause
+	(*Resources)(nil),                // 81: volley.v1.Resources
+	(*ImageSupport)(nil),             // 82: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 83: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	72, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	73, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	72, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	12, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	11, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	15, // 5: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	71, // 6: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	73, // 7: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	74, // 8: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	72, // 9: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	75, // 10: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	17, // 11: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	16, // 12: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	76, // 13: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	77, // 14: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 15: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	73, // 16: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	76, // 17: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	74, // 18: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	73, // 19: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 20: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	37, // 21: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	33, // 22: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	1,  // 23: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	35, // 24: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	36, // 25: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	36, // 26: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	36, // 27: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,  // 28: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 29: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	34, // 30: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	76, // 31: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 32: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	41, // 33: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 34: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	76, // 35: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 36: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	74, // 37: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	76, // 38: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 39: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	46, // 40: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	46, // 41: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	78, // 42: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	79, // 43: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	49, // 44: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	49, // 45: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 46: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	80, // 47: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	80, // 48: volley.v1.Node.used:type_name -> volley.v1.Resources
-	77, // 49: volley.v1.Node.labels:type_name -> volley.v1.Label
-	60, // 50: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	51, // 51: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	50, // 52: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	81, // 53: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	54, // 54: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 55: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	55, // 56: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	59, // 57: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	58, // 58: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	80, // 59: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	82, // 60: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 61: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	63, // 62: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	64, // 63: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	45, // 64: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 65: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	13, // 66: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	18, // 67: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	20, // 68: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	22, // 69: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	24, // 70: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	26, // 71: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	28, // 72: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	30, // 73: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	32, // 74: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	39, // 75: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	42, // 76: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	44, // 77: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 78: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	47, // 79: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	52, // 80: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	56, // 81: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	61, // 82: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	65, // 83: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	67, // 84: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	69, // 85: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 86: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	14, // 87: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	19, // 88: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	21, // 89: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	23, // 90: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	25, // 91: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	27, // 92: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	29, // 93: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	31, // 94: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	38, // 95: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	40, // 96: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	43, // 97: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	45, // 98: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 99: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	48, // 100: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	53, // 101: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	57, // 102: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	62, // 103: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	66, // 104: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	68, // 105: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	70, // 106: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	86, // [86:107] is the sub-list for method output_type
-	65, // [65:86] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	73, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	74, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	73, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	13, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	12, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	11, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	75, // 6: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	16, // 7: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	72, // 8: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	74, // 9: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	76, // 10: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	73, // 11: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	75, // 12: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	18, // 13: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	17, // 14: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	77, // 15: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	78, // 16: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,  // 17: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	74, // 18: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	77, // 19: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	76, // 20: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	74, // 21: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,  // 22: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	38, // 23: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	34, // 24: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	1,  // 25: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	36, // 26: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	37, // 27: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	37, // 28: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	37, // 29: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,  // 30: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 31: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	35, // 32: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	77, // 33: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 34: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	42, // 35: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 36: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	77, // 37: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 38: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	76, // 39: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	77, // 40: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 41: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	47, // 42: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	47, // 43: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	79, // 44: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	80, // 45: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50, // 46: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	50, // 47: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 48: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	81, // 49: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	81, // 50: volley.v1.Node.used:type_name -> volley.v1.Resources
+	78, // 51: volley.v1.Node.labels:type_name -> volley.v1.Label
+	61, // 52: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	52, // 53: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	51, // 54: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	82, // 55: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	55, // 56: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 57: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	56, // 58: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	60, // 59: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	59, // 60: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	81, // 61: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	83, // 62: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 63: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	64, // 64: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	65, // 65: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	46, // 66: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 67: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	14, // 68: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	19, // 69: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	21, // 70: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	23, // 71: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	25, // 72: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	27, // 73: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	29, // 74: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	31, // 75: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	33, // 76: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	40, // 77: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	43, // 78: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	45, // 79: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 80: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	48, // 81: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	53, // 82: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	57, // 83: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	62, // 84: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	66, // 85: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	68, // 86: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	70, // 87: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 88: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	15, // 89: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	20, // 90: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	22, // 91: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	24, // 92: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	26, // 93: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	28, // 94: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	30, // 95: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	32, // 96: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	39, // 97: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	41, // 98: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	44, // 99: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	46, // 100: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 101: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	49, // 102: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	54, // 103: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	58, // 104: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	63, // 105: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	67, // 106: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	69, // 107: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	71, // 108: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	88, // [88:109] is the sub-list for method output_type
+	67, // [67:88] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6155,17 +6242,18 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
-	file_volley_v1_api_proto_msgTypes[39].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[44].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[48].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[40].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

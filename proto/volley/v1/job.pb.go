@@ -513,6 +513,8 @@ const (
 	DependencyType_DEPENDENCY_TYPE_N_TO_N DependencyType = 2
 	// Task i waits for task i-1 of this job; no job_id.
 	DependencyType_DEPENDENCY_TYPE_SEQUENTIAL DependencyType = 3
+	// The whole job (or the one task named) must have ended, in whatever way.
+	DependencyType_DEPENDENCY_TYPE_ENDED DependencyType = 4
 )
 
 // Enum value maps for DependencyType.
@@ -522,12 +524,14 @@ var (
 		1: "DEPENDENCY_TYPE_WHOLE",
 		2: "DEPENDENCY_TYPE_N_TO_N",
 		3: "DEPENDENCY_TYPE_SEQUENTIAL",
+		4: "DEPENDENCY_TYPE_ENDED",
 	}
 	DependencyType_value = map[string]int32{
 		"DEPENDENCY_TYPE_UNSPECIFIED": 0,
 		"DEPENDENCY_TYPE_WHOLE":       1,
 		"DEPENDENCY_TYPE_N_TO_N":      2,
 		"DEPENDENCY_TYPE_SEQUENTIAL":  3,
+		"DEPENDENCY_TYPE_ENDED":       4,
 	}
 )
 
@@ -674,7 +678,7 @@ func (StoreTrouble) EnumDescriptor() ([]byte, []int) {
 }
 
 // JobSpec is everything that a job is, as the job file states it. It never
-// changes after submission. A million points are one JobSpec: the worker
+// changes after submission, unless it is `deferred`. A million points are one JobSpec: the worker
 // computes the point of an index by itself.
 //
 // Small fields stand together: in Go each size of allocation costs every
@@ -703,13 +707,18 @@ type JobSpec struct {
 	// At most this many tasks of the job at once. 0: no limit.
 	Concurrency uint64 `protobuf:"varint,8,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	Retry       *Retry `protobuf:"bytes,9,opt,name=retry,proto3" json:"retry,omitempty"`
+	// The job is terminated when more have failed. Not part of the identity of a
+	// point. Unset: it runs on.
+	MaxFailures *MaxFailures `protobuf:"bytes,170,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
 	// Longest time of one attempt, from the start of its process, in
 	// milliseconds. 0: none.
 	TimeoutMs int64 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// Time between SIGTERM and SIGKILL in milliseconds. 0: 30 s.
 	GraceMs   int64         `protobuf:"varint,11,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
 	DependsOn []*Dependency `protobuf:"bytes,12,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
-	Metric    *Metric       `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
+	// Set until the job is completed.
+	Deferred *Deferred `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	Metric   *Metric   `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Higher goes first among the jobs of the same owner. 0 to 9999, default 0.
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	// Everybody may read all of the job, not only its owner and group. Not part of
@@ -887,6 +896,13 @@ func (x *JobSpec) GetRetry() *Retry {
 	return nil
 }
 
+func (x *JobSpec) GetMaxFailures() *MaxFailures {
+	if x != nil {
+		return x.MaxFailures
+	}
+	return nil
+}
+
 func (x *JobSpec) GetTimeoutMs() int64 {
 	if x != nil {
 		return x.TimeoutMs
@@ -904,6 +920,13 @@ func (x *JobSpec) GetGraceMs() int64 {
 func (x *JobSpec) GetDependsOn() []*Dependency {
 	if x != nil {
 		return x.DependsOn
+	}
+	return nil
+}
+
+func (x *JobSpec) GetDeferred() *Deferred {
+	if x != nil {
+		return x.Deferred
 	}
 	return nil
 }
@@ -2834,9 +2857,11 @@ func (x *IntRange) GetSteps() uint64 {
 type Map struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As written in the job file, for display.
-	Over   string    `protobuf:"bytes,1,opt,name=over,proto3" json:"over,omitempty"`
-	Format MapFormat `protobuf:"varint,2,opt,name=format,proto3,enum=volley.v1.MapFormat" json:"format,omitempty"`
-	Shard  *Shard    `protobuf:"bytes,3,opt,name=shard,proto3" json:"shard,omitempty"`
+	Over string `protobuf:"bytes,1,opt,name=over,proto3" json:"over,omitempty"`
+	// What a companion task has warned of when it read the records. Only shown.
+	Warnings []string  `protobuf:"bytes,110,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Format   MapFormat `protobuf:"varint,2,opt,name=format,proto3,enum=volley.v1.MapFormat" json:"format,omitempty"`
+	Shard    *Shard    `protobuf:"bytes,3,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The manifest: which files, how many records, where they begin. Encoded
 	// and versioned by package sharding. Exclusive with `data`, which job files
 	// use; a map with a manifest knows shards only, not records.
@@ -2895,6 +2920,13 @@ func (x *Map) GetOver() string {
 		return x.Over
 	}
 	return ""
+}
+
+func (x *Map) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 func (x *Map) GetFormat() MapFormat {
@@ -3572,6 +3604,62 @@ func (x *Retry) GetRules() []*RetryRule {
 	return nil
 }
 
+// MaxFailures is how many tasks, and how many records of a map, may fail by
+// themselves with no attempt left. At most one field is set; with neither, none
+// may.
+type MaxFailures struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Of all that the job has: 0 to 100.
+	Percent       float64 `protobuf:"fixed64,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MaxFailures) Reset() {
+	*x = MaxFailures{}
+	mi := &file_volley_v1_job_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MaxFailures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MaxFailures) ProtoMessage() {}
+
+func (x *MaxFailures) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
+func (*MaxFailures) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *MaxFailures) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *MaxFailures) GetPercent() float64 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
 // RetryRule is AWS Batch's evaluateOnExit: every condition given must match;
 // literals with an optional final '*'.
 type RetryRule struct {
@@ -3586,7 +3674,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3686,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3699,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -3646,15 +3734,17 @@ type Dependency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In SubmitJob: a job id, `id:index`, or a job name (see
 	// JobService). In responses always an id.
-	JobId         string         `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Type          DependencyType `protobuf:"varint,2,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
+	JobId string         `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Type  DependencyType `protobuf:"varint,2,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
+	// The rows of that job are the records of this map.
+	GivesRecords  bool `protobuf:"varint,110,opt,name=gives_records,json=givesRecords,proto3" json:"gives_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3756,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3769,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -3696,6 +3786,192 @@ func (x *Dependency) GetType() DependencyType {
 	return DependencyType_DEPENDENCY_TYPE_UNSPECIFIED
 }
 
+func (x *Dependency) GetGivesRecords() bool {
+	if x != nil {
+		return x.GivesRecords
+	}
+	return false
+}
+
+// Deferred marks a spec that can only be finished when its dependencies have
+// ended. The job is PENDING until then. A companion task then submits the
+// finished spec with SubmitJobRequest.completes_job; if it fails, so does the job.
+type Deferred struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of the SubmitJobRequest. Set by the coordinator.
+	Reuse    bool `protobuf:"varint,1,opt,name=reuse,proto3" json:"reuse,omitempty"`
+	KeepDone bool `protobuf:"varint,2,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	// The records of the map are to be read. Until then Map.data has those that the
+	// submitter has found; if it is unset, the job counts as one task.
+	Records       *DeferredRecords `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deferred) Reset() {
+	*x = Deferred{}
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deferred) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deferred) ProtoMessage() {}
+
+func (x *Deferred) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
+func (*Deferred) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Deferred) GetReuse() bool {
+	if x != nil {
+		return x.Reuse
+	}
+	return false
+}
+
+func (x *Deferred) GetKeepDone() bool {
+	if x != nil {
+		return x.KeepDone
+	}
+	return false
+}
+
+func (x *Deferred) GetRecords() *DeferredRecords {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// DeferredRecords is what reading the records of a map needs beside the Map.
+type DeferredRecords struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These are as in the job file.
+	Format      MapFormat `protobuf:"varint,1,opt,name=format,proto3,enum=volley.v1.MapFormat" json:"format,omitempty"`
+	NoHeader    bool      `protobuf:"varint,2,opt,name=no_header,json=noHeader,proto3" json:"no_header,omitempty"`
+	ColumnNames []string  `protobuf:"bytes,3,rep,name=column_names,json=columnNames,proto3" json:"column_names,omitempty"`
+	SkipLines   int64     `protobuf:"varint,4,opt,name=skip_lines,json=skipLines,proto3" json:"skip_lines,omitempty"`
+	Sheet       string    `protobuf:"bytes,5,opt,name=sheet,proto3" json:"sheet,omitempty"`
+	Partitions  *bool     `protobuf:"varint,6,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`
+	// The endings of the files beside a record that the program reads.
+	SidecarEndings []string `protobuf:"bytes,7,rep,name=sidecar_endings,json=sidecarEndings,proto3" json:"sidecar_endings,omitempty"`
+	// The variables of `env` that have no placeholders, whatever their braces.
+	LiteralEnv []string `protobuf:"bytes,8,rep,name=literal_env,json=literalEnv,proto3" json:"literal_env,omitempty"`
+	// When the submitter began to read, in Unix milliseconds.
+	ReadAt        int64 `protobuf:"varint,9,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeferredRecords) Reset() {
+	*x = DeferredRecords{}
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeferredRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeferredRecords) ProtoMessage() {}
+
+func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
+func (*DeferredRecords) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *DeferredRecords) GetFormat() MapFormat {
+	if x != nil {
+		return x.Format
+	}
+	return MapFormat_MAP_FORMAT_UNSPECIFIED
+}
+
+func (x *DeferredRecords) GetNoHeader() bool {
+	if x != nil {
+		return x.NoHeader
+	}
+	return false
+}
+
+func (x *DeferredRecords) GetColumnNames() []string {
+	if x != nil {
+		return x.ColumnNames
+	}
+	return nil
+}
+
+func (x *DeferredRecords) GetSkipLines() int64 {
+	if x != nil {
+		return x.SkipLines
+	}
+	return 0
+}
+
+func (x *DeferredRecords) GetSheet() string {
+	if x != nil {
+		return x.Sheet
+	}
+	return ""
+}
+
+func (x *DeferredRecords) GetPartitions() bool {
+	if x != nil && x.Partitions != nil {
+		return *x.Partitions
+	}
+	return false
+}
+
+func (x *DeferredRecords) GetSidecarEndings() []string {
+	if x != nil {
+		return x.SidecarEndings
+	}
+	return nil
+}
+
+func (x *DeferredRecords) GetLiteralEnv() []string {
+	if x != nil {
+		return x.LiteralEnv
+	}
+	return nil
+}
+
+func (x *DeferredRecords) GetReadAt() int64 {
+	if x != nil {
+		return x.ReadAt
+	}
+	return 0
+}
+
 // Metric is what `show` ranks by: a number of this name that the tasks
 // report.
 type Metric struct {
@@ -3708,7 +3984,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3996,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +4009,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Metric) GetName() string {
@@ -3791,7 +4067,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +4079,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,7 +4092,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Input) GetPath() string {
@@ -3916,7 +4192,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3928,7 +4204,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3941,7 +4217,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -3984,7 +4260,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4272,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4285,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -4081,8 +4357,10 @@ type Job struct {
 	// Number of indexes; 1 for a single job.
 	Size uint64 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
 	// An array job (sweep, map or array), even of size 1.
-	Array  bool    `protobuf:"varint,7,opt,name=array,proto3" json:"array,omitempty"`
-	Counts *Counts `protobuf:"bytes,8,opt,name=counts,proto3" json:"counts,omitempty"`
+	Array bool `protobuf:"varint,7,opt,name=array,proto3" json:"array,omitempty"`
+	// JobSpec.deferred is set: `size` may change.
+	Deferred bool    `protobuf:"varint,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	Counts   *Counts `protobuf:"bytes,8,opt,name=counts,proto3" json:"counts,omitempty"`
 	// Unix milliseconds; 0: not yet.
 	CreatedAt int64 `protobuf:"varint,9,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	StartedAt int64 `protobuf:"varint,10,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
@@ -4145,7 +4423,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4435,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4448,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Job) GetId() string {
@@ -4218,6 +4496,13 @@ func (x *Job) GetSize() uint64 {
 func (x *Job) GetArray() bool {
 	if x != nil {
 		return x.Array
+	}
+	return false
+}
+
+func (x *Job) GetDeferred() bool {
+	if x != nil {
+		return x.Deferred
 	}
 	return false
 }
@@ -4457,7 +4742,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4754,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4767,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -4537,7 +4822,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4834,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4847,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -4607,7 +4892,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4904,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4917,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -4673,7 +4958,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +4970,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +4983,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -4745,7 +5030,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4757,7 +5042,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4770,7 +5055,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -4893,7 +5178,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4905,7 +5190,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4918,7 +5203,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -5039,7 +5324,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5336,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5064,7 +5349,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -5186,7 +5471,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5198,7 +5483,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5211,7 +5496,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -5253,7 +5538,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5550,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5563,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5313,7 +5598,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\x86\f\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xff\f\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5323,13 +5608,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05space\x18\x06 \x01(\v2\x10.volley.v1.SpaceR\x05space\x122\n" +
 	"\tresources\x18\a \x01(\v2\x14.volley.v1.ResourcesR\tresources\x12 \n" +
 	"\vconcurrency\x18\b \x01(\x04R\vconcurrency\x12&\n" +
-	"\x05retry\x18\t \x01(\v2\x10.volley.v1.RetryR\x05retry\x12\x1d\n" +
+	"\x05retry\x18\t \x01(\v2\x10.volley.v1.RetryR\x05retry\x12@\n" +
+	"\fmax_failures\x18\xaa\x01 \x01(\v2\x16.volley.v1.MaxFailuresB\x04\x80\xd3\x18\bR\vmaxFailures\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\n" +
 	" \x01(\x03R\ttimeoutMs\x12\x19\n" +
 	"\bgrace_ms\x18\v \x01(\x03R\agraceMs\x124\n" +
 	"\n" +
-	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12)\n" +
+	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x125\n" +
+	"\bdeferred\x18n \x01(\v2\x13.volley.v1.DeferredB\x04\x80\xd3\x18\bR\bdeferred\x12)\n" +
 	"\x06metric\x18\r \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x1a\n" +
 	"\bpriority\x18\x0e \x01(\x05R\bpriority\x12\x1c\n" +
 	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\x12!\n" +
@@ -5495,9 +5782,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\x9c\x03\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xbe\x03\n" +
 	"\x03Map\x12\x12\n" +
-	"\x04over\x18\x01 \x01(\tR\x04over\x12,\n" +
+	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
+	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x14.volley.v1.MapFormatR\x06format\x12&\n" +
 	"\x05shard\x18\x03 \x01(\v2\x10.volley.v1.ShardR\x05shard\x12\x1a\n" +
 	"\bmanifest\x18\x04 \x01(\fR\bmanifest\x12#\n" +
@@ -5558,17 +5846,40 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tby_number\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\bbyNumber\"O\n" +
 	"\x05Retry\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\x05R\battempts\x12*\n" +
-	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\"\xa4\x01\n" +
+	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\"I\n" +
+	"\vMaxFailures\x12\x1a\n" +
+	"\x05count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x05count\x12\x1e\n" +
+	"\apercent\x18\x02 \x01(\x01B\x04\x80\xd3\x18\bR\apercent\"\xa4\x01\n" +
 	"\tRetryRule\x12 \n" +
 	"\fon_exit_code\x18\x01 \x01(\tR\n" +
 	"onExitCode\x12\x1b\n" +
 	"\ton_reason\x18\x02 \x01(\tR\bonReason\x12(\n" +
 	"\x10on_status_reason\x18\x03 \x01(\tR\x0eonStatusReason\x12.\n" +
-	"\x06action\x18\x04 \x01(\x0e2\x16.volley.v1.RetryActionR\x06action\"R\n" +
+	"\x06action\x18\x04 \x01(\x0e2\x16.volley.v1.RetryActionR\x06action\"}\n" +
 	"\n" +
 	"Dependency\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12-\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\"A\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12)\n" +
+	"\rgives_records\x18n \x01(\bB\x04\x80\xd3\x18\bR\fgivesRecords\"\x85\x01\n" +
+	"\bDeferred\x12\x1a\n" +
+	"\x05reuse\x18\x01 \x01(\bB\x04\x80\xd3\x18\bR\x05reuse\x12!\n" +
+	"\tkeep_done\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\x12:\n" +
+	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\"\x81\x03\n" +
+	"\x0fDeferredRecords\x122\n" +
+	"\x06format\x18\x01 \x01(\x0e2\x14.volley.v1.MapFormatB\x04\x80\xd3\x18\bR\x06format\x12!\n" +
+	"\tno_header\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bnoHeader\x12'\n" +
+	"\fcolumn_names\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\vcolumnNames\x12#\n" +
+	"\n" +
+	"skip_lines\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\tskipLines\x12\x1a\n" +
+	"\x05sheet\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\x05sheet\x12)\n" +
+	"\n" +
+	"partitions\x18\x06 \x01(\bB\x04\x80\xd3\x18\bH\x00R\n" +
+	"partitions\x88\x01\x01\x12-\n" +
+	"\x0fsidecar_endings\x18\a \x03(\tB\x04\x80\xd3\x18\bR\x0esidecarEndings\x12%\n" +
+	"\vliteral_env\x18\b \x03(\tB\x04\x80\xd3\x18\bR\n" +
+	"literalEnv\x12\x1d\n" +
+	"\aread_at\x18\t \x01(\x03B\x04\x80\xd3\x18\bR\x06readAtB\r\n" +
+	"\v_partitions\"A\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\"\xbe\x02\n" +
@@ -5599,7 +5910,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xff\t\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\x9b\n" +
+	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5607,7 +5919,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12#\n" +
 	"\rstatus_reason\x18\x05 \x01(\tR\fstatusReason\x12\x12\n" +
 	"\x04size\x18\x06 \x01(\x04R\x04size\x12\x14\n" +
-	"\x05array\x18\a \x01(\bR\x05array\x12)\n" +
+	"\x05array\x18\a \x01(\bR\x05array\x12\x1a\n" +
+	"\bdeferred\x18n \x01(\bR\bdeferred\x12)\n" +
 	"\x06counts\x18\b \x01(\v2\x11.volley.v1.CountsR\x06counts\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\t \x01(\x03R\tcreatedAt\x12\x1d\n" +
@@ -5790,12 +6103,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vRetryAction\x12\x1c\n" +
 	"\x18RETRY_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12RETRY_ACTION_RETRY\x10\x01\x12\x15\n" +
-	"\x11RETRY_ACTION_EXIT\x10\x02*\x88\x01\n" +
+	"\x11RETRY_ACTION_EXIT\x10\x02*\xa3\x01\n" +
 	"\x0eDependencyType\x12\x1f\n" +
 	"\x1bDEPENDENCY_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15DEPENDENCY_TYPE_WHOLE\x10\x01\x12\x1a\n" +
 	"\x16DEPENDENCY_TYPE_N_TO_N\x10\x02\x12\x1e\n" +
-	"\x1aDEPENDENCY_TYPE_SEQUENTIAL\x10\x03*8\n" +
+	"\x1aDEPENDENCY_TYPE_SEQUENTIAL\x10\x03\x12\x19\n" +
+	"\x15DEPENDENCY_TYPE_ENDED\x10\x04*8\n" +
 	"\x04Goal\x12\x14\n" +
 	"\x10GOAL_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bGOAL_MIN\x10\x01\x12\f\n" +
@@ -5821,7 +6135,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -5863,104 +6177,111 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Resources)(nil),        // 37: volley.v1.Resources
 	(*GpuRequest)(nil),       // 38: volley.v1.GpuRequest
 	(*Retry)(nil),            // 39: volley.v1.Retry
-	(*RetryRule)(nil),        // 40: volley.v1.RetryRule
-	(*Dependency)(nil),       // 41: volley.v1.Dependency
-	(*Metric)(nil),           // 42: volley.v1.Metric
-	(*Input)(nil),            // 43: volley.v1.Input
-	(*ProjectLayout)(nil),    // 44: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 45: volley.v1.Counts
-	(*Job)(nil),              // 46: volley.v1.Job
-	(*RecordCounts)(nil),     // 47: volley.v1.RecordCounts
-	(*Money)(nil),            // 48: volley.v1.Money
-	(*Interruptions)(nil),    // 49: volley.v1.Interruptions
-	(*Best)(nil),             // 50: volley.v1.Best
-	(*Attempt)(nil),          // 51: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 52: volley.v1.GpuUsage
-	(*Child)(nil),            // 53: volley.v1.Child
-	(*Saved)(nil),            // 54: volley.v1.Saved
-	(*Saving)(nil),           // 55: volley.v1.Saving
-	(*LimitUse)(nil),         // 56: volley.v1.LimitUse
-	(*Container)(nil),        // 57: volley.v1.Container
-	(*Tag)(nil),              // 58: volley.v1.Tag
-	(*Provenance)(nil),       // 59: volley.v1.Provenance
-	(*ImageWait)(nil),        // 60: volley.v1.ImageWait
+	(*MaxFailures)(nil),      // 40: volley.v1.MaxFailures
+	(*RetryRule)(nil),        // 41: volley.v1.RetryRule
+	(*Dependency)(nil),       // 42: volley.v1.Dependency
+	(*Deferred)(nil),         // 43: volley.v1.Deferred
+	(*DeferredRecords)(nil),  // 44: volley.v1.DeferredRecords
+	(*Metric)(nil),           // 45: volley.v1.Metric
+	(*Input)(nil),            // 46: volley.v1.Input
+	(*ProjectLayout)(nil),    // 47: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 48: volley.v1.Counts
+	(*Job)(nil),              // 49: volley.v1.Job
+	(*RecordCounts)(nil),     // 50: volley.v1.RecordCounts
+	(*Money)(nil),            // 51: volley.v1.Money
+	(*Interruptions)(nil),    // 52: volley.v1.Interruptions
+	(*Best)(nil),             // 53: volley.v1.Best
+	(*Attempt)(nil),          // 54: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 55: volley.v1.GpuUsage
+	(*Child)(nil),            // 56: volley.v1.Child
+	(*Saved)(nil),            // 57: volley.v1.Saved
+	(*Saving)(nil),           // 58: volley.v1.Saving
+	(*LimitUse)(nil),         // 59: volley.v1.LimitUse
+	(*Container)(nil),        // 60: volley.v1.Container
+	(*Tag)(nil),              // 61: volley.v1.Tag
+	(*Provenance)(nil),       // 62: volley.v1.Provenance
+	(*ImageWait)(nil),        // 63: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
 	24, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
 	37, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
 	39, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	41, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	42, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	44, // 6: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	43, // 7: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	23, // 8: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 9: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 10: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	56, // 11: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 12: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 13: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 14: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	57, // 15: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 16: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	58, // 17: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 18: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	59, // 19: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	23, // 20: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	23, // 21: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 22: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 23: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	23, // 24: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 25: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 26: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	21, // 27: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	22, // 28: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	37, // 29: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	25, // 30: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	32, // 31: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 32: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	28, // 33: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	26, // 34: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	27, // 35: volley.v1.Table.cells:type_name -> volley.v1.Value
-	29, // 36: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	30, // 37: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	31, // 38: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	27, // 39: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 40: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 41: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 42: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	36, // 43: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	33, // 44: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 45: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	34, // 46: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	34, // 47: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	35, // 48: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	38, // 49: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	40, // 50: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 51: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 52: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 53: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 54: volley.v1.Job.state:type_name -> volley.v1.JobState
-	45, // 55: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	23, // 56: volley.v1.Job.labels:type_name -> volley.v1.Label
-	50, // 57: volley.v1.Job.best:type_name -> volley.v1.Best
-	42, // 58: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	49, // 59: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	48, // 60: volley.v1.Job.cost:type_name -> volley.v1.Money
-	47, // 61: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	60, // 62: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	58, // 63: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	52, // 64: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 65: volley.v1.Child.state:type_name -> volley.v1.JobState
-	51, // 66: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	55, // 67: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	54, // 68: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 69: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	40, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	42, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	43, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	45, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	47, // 8: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	46, // 9: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	23, // 10: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 11: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 12: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	59, // 13: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 14: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 15: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 16: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	60, // 17: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 18: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	61, // 19: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 20: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	62, // 21: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	23, // 22: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	23, // 23: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 24: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 25: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	23, // 26: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 27: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 28: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	21, // 29: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	22, // 30: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	37, // 31: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	25, // 32: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	32, // 33: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 34: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	28, // 35: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	26, // 36: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	27, // 37: volley.v1.Table.cells:type_name -> volley.v1.Value
+	29, // 38: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	30, // 39: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	31, // 40: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	27, // 41: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 42: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 43: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 44: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	36, // 45: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	33, // 46: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 47: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	34, // 48: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	34, // 49: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	35, // 50: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	38, // 51: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	41, // 52: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 53: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 54: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	44, // 55: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 56: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 57: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 58: volley.v1.Job.state:type_name -> volley.v1.JobState
+	48, // 59: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	23, // 60: volley.v1.Job.labels:type_name -> volley.v1.Label
+	53, // 61: volley.v1.Job.best:type_name -> volley.v1.Best
+	45, // 62: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	52, // 63: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	51, // 64: volley.v1.Job.cost:type_name -> volley.v1.Money
+	50, // 65: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	63, // 66: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	61, // 67: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	55, // 68: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 69: volley.v1.Child.state:type_name -> volley.v1.JobState
+	54, // 70: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	58, // 71: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	57, // 72: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 73: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5995,17 +6316,18 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[33].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   45,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -55,9 +55,16 @@ type Provenance struct {
 	// the coordinator.
 	Outputs []string `protobuf:"bytes,11,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	// One for each of JobSpec.depends_on that names a job. Set by the coordinator.
-	Upstream      []*Upstream `protobuf:"bytes,12,rep,name=upstream,proto3" json:"upstream,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Upstream []*Upstream `protobuf:"bytes,12,rep,name=upstream,proto3" json:"upstream,omitempty"`
+	// Of a map: its records and `watched` are as its dependencies have left them, and
+	// the records name no file that is not watched. A dependency that has made the
+	// records then counts record by record.
+	RecordsAreFinal bool `protobuf:"varint,110,opt,name=records_are_final,json=recordsAreFinal,proto3" json:"records_are_final,omitempty"`
+	// With it: when the newest file of the records was written. 0: they are in no
+	// local file.
+	RecordsChangedAt int64 `protobuf:"varint,111,opt,name=records_changed_at,json=recordsChangedAt,proto3" json:"records_changed_at,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Provenance) Reset() {
@@ -172,6 +179,20 @@ func (x *Provenance) GetUpstream() []*Upstream {
 		return x.Upstream
 	}
 	return nil
+}
+
+func (x *Provenance) GetRecordsAreFinal() bool {
+	if x != nil {
+		return x.RecordsAreFinal
+	}
+	return false
+}
+
+func (x *Provenance) GetRecordsChangedAt() int64 {
+	if x != nil {
+		return x.RecordsChangedAt
+	}
+	return 0
 }
 
 // WatchedPath is the state of a file, of a folder with all in it, or of the
@@ -304,7 +325,8 @@ func (x *WatchedPath) GetChangedEntry() string {
 // Upstream identifies the results that a job depends on.
 type Upstream struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the tasks that have produced these results, or will.
+	// Of the tasks that have produced these results, or will. Empty: that job was
+	// still deferred.
 	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
 	// Some were not there yet at the submit.
 	Pending       bool `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
@@ -360,7 +382,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xcd\x03\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb3\x04\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -377,7 +399,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\raccepted_jobs\x18\n" +
 	" \x03(\x04B\x04\x80\xd3\x18\bR\facceptedJobs\x12\x1e\n" +
 	"\aoutputs\x18\v \x03(\tB\x04\x80\xd3\x18\bR\aoutputs\x125\n" +
-	"\bupstream\x18\f \x03(\v2\x13.volley.v1.UpstreamB\x04\x80\xd3\x18\bR\bupstream\"\xf6\x02\n" +
+	"\bupstream\x18\f \x03(\v2\x13.volley.v1.UpstreamB\x04\x80\xd3\x18\bR\bupstream\x120\n" +
+	"\x11records_are_final\x18n \x01(\bB\x04\x80\xd3\x18\bR\x0frecordsAreFinal\x122\n" +
+	"\x12records_changed_at\x18o \x01(\x03B\x04\x80\xd3\x18\bR\x10recordsChangedAt\"\xf6\x02\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +

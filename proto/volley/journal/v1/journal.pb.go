@@ -1100,6 +1100,9 @@ type Submit struct {
 	// Dependencies with ids resolved.
 	DependsOn []*Depend `protobuf:"bytes,5,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	Reuse     []*Reuse  `protobuf:"bytes,6,rep,name=reuse,proto3" json:"reuse,omitempty"`
+	// Not 0: the entry completes this deferred job, which keeps its id, user, key,
+	// time of creation and dependencies.
+	CompletesJob uint64 `protobuf:"varint,110,opt,name=completes_job,json=completesJob,proto3" json:"completes_job,omitempty"`
 	// The submitting user; empty: not known.
 	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
 	// Count the work lost to interruptions. Not set for older jobs: their count
@@ -1200,6 +1203,13 @@ func (x *Submit) GetReuse() []*Reuse {
 	return nil
 }
 
+func (x *Submit) GetCompletesJob() uint64 {
+	if x != nil {
+		return x.CompletesJob
+	}
+	return 0
+}
+
 func (x *Submit) GetUser() string {
 	if x != nil {
 		return x.User
@@ -1260,8 +1270,10 @@ type Depend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	// Set: this task only.
-	Index         *uint64           `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
-	Type          v1.DependencyType `protobuf:"varint,3,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
+	Index *uint64           `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
+	Type  v1.DependencyType `protobuf:"varint,3,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
+	// Set with the type ENDED, which an older program would take for WHOLE.
+	AnyOutcome    bool `protobuf:"varint,110,opt,name=any_outcome,json=anyOutcome,proto3" json:"any_outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1315,6 +1327,13 @@ func (x *Depend) GetType() v1.DependencyType {
 		return x.Type
 	}
 	return v1.DependencyType(0)
+}
+
+func (x *Depend) GetAnyOutcome() bool {
+	if x != nil {
+		return x.AnyOutcome
+	}
+	return false
 }
 
 // Reuse copies the results of a run of tasks of an earlier job.
@@ -6048,7 +6067,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa1\x04\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xcc\x04\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6056,7 +6075,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x128\n" +
 	"\n" +
 	"depends_on\x18\x05 \x03(\v2\x19.volley.journal.v1.DependR\tdependsOn\x12.\n" +
-	"\x05reuse\x18\x06 \x03(\v2\x18.volley.journal.v1.ReuseR\x05reuse\x12\x12\n" +
+	"\x05reuse\x18\x06 \x03(\v2\x18.volley.journal.v1.ReuseR\x05reuse\x12)\n" +
+	"\rcompletes_job\x18n \x01(\x04B\x04\x80\xd3\x18\bR\fcompletesJob\x12\x12\n" +
 	"\x04user\x18\a \x01(\tR\x04user\x12\x14\n" +
 	"\x05tally\x18\b \x01(\bR\x05tally\x12\x1e\n" +
 	"\aorigins\x18\t \x01(\bB\x04\x80\xd3\x18\aR\aorigins\x12)\n" +
@@ -6065,11 +6085,13 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0ereuses_details\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12@\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
-	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\"n\n" +
+	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\"\x95\x01\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12-\n" +
-	"\x04type\x18\x03 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04typeB\b\n" +
+	"\x04type\x18\x03 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12%\n" +
+	"\vany_outcome\x18n \x01(\bB\x04\x80\xd3\x18\bR\n" +
+	"anyOutcomeB\b\n" +
 	"\x06_index\"\x8b\x01\n" +
 	"\x05Reuse\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
