@@ -3052,8 +3052,11 @@ type ListResultsRequest struct {
 	// With `records`: only those that failed by themselves or were skipped, not
 	// those of a shard that failed as a whole or was cancelled.
 	OnlyRecordErrors bool `protobuf:"varint,6,opt,name=only_record_errors,json=onlyRecordErrors,proto3" json:"only_record_errors,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Lists what has succeeded, each once and in no order, and goes on until all
+	// tasks have ended. Only with `job_id` and `records`.
+	Follow        bool `protobuf:"varint,120,opt,name=follow,proto3" json:"follow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListResultsRequest) Reset() {
@@ -3128,12 +3131,22 @@ func (x *ListResultsRequest) GetOnlyRecordErrors() bool {
 	return false
 }
 
+func (x *ListResultsRequest) GetFollow() bool {
+	if x != nil {
+		return x.Follow
+	}
+	return false
+}
+
 type ListResultsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*Child               `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// When sorted by the metric: the number of tasks with a value, regardless of
 	// `limit`. Only in the first message.
-	Ranked        uint64 `protobuf:"varint,2,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	Ranked uint64 `protobuf:"varint,2,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	// With `follow`: all that had succeeded a moment ago was sent. It is repeated
+	// while nothing happens.
+	CaughtUp      bool `protobuf:"varint,120,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3180,6 +3193,13 @@ func (x *ListResultsResponse) GetRanked() uint64 {
 		return x.Ranked
 	}
 	return 0
+}
+
+func (x *ListResultsResponse) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
 }
 
 type ExplainJobRequest struct {
@@ -5710,17 +5730,19 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xe4\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xfc\x01\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
 	"\x05order\x18\x03 \x01(\x0e2\x16.volley.v1.ResultOrderR\x05order\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
 	"\arecords\x18\x05 \x01(\bR\arecords\x12,\n" +
-	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\"S\n" +
+	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\x12\x16\n" +
+	"\x06follow\x18x \x01(\bR\x06follow\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
-	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"@\n" +
+	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +
+	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xdd\x02\n" +

@@ -719,6 +719,10 @@ type JobSpec struct {
 	// Set until the job is completed.
 	Deferred *Deferred `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	Metric   *Metric   `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
+	// Not part of the identity of a point. Not with `multi_node`.
+	Results *ResultTable `protobuf:"bytes,120,opt,name=results,proto3" json:"results,omitempty"`
+	// Must not be set in a submit.
+	Companion *Companion `protobuf:"bytes,121,opt,name=companion,proto3" json:"companion,omitempty"`
 	// Higher goes first among the jobs of the same owner. 0 to 9999, default 0.
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	// Everybody may read all of the job, not only its owner and group. Not part of
@@ -934,6 +938,20 @@ func (x *JobSpec) GetDeferred() *Deferred {
 func (x *JobSpec) GetMetric() *Metric {
 	if x != nil {
 		return x.Metric
+	}
+	return nil
+}
+
+func (x *JobSpec) GetResults() *ResultTable {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *JobSpec) GetCompanion() *Companion {
+	if x != nil {
+		return x.Companion
 	}
 	return nil
 }
@@ -4399,6 +4417,8 @@ type Job struct {
 	Records *RecordCounts `protobuf:"bytes,29,opt,name=records,proto3" json:"records,omitempty"`
 	// Set while tasks wait for the job's image.
 	ImageWait *ImageWait `protobuf:"bytes,30,opt,name=image_wait,json=imageWait,proto3" json:"image_wait,omitempty"`
+	// Why a Companion of it has failed. The job fails when its tasks have ended.
+	CompanionError string `protobuf:"bytes,120,opt,name=companion_error,json=companionError,proto3" json:"companion_error,omitempty"`
 	// From JobSpec.group.
 	Group string `protobuf:"bytes,31,opt,name=group,proto3" json:"group,omitempty"`
 	// The caller may not read the job: its command, environment, inputs, output
@@ -4666,6 +4686,13 @@ func (x *Job) GetImageWait() *ImageWait {
 		return x.ImageWait
 	}
 	return nil
+}
+
+func (x *Job) GetCompanionError() string {
+	if x != nil {
+		return x.CompanionError
+	}
+	return ""
 }
 
 func (x *Job) GetGroup() string {
@@ -5598,7 +5625,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xff\f\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xf1\r\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5617,7 +5644,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x125\n" +
 	"\bdeferred\x18n \x01(\v2\x13.volley.v1.DeferredB\x04\x80\xd3\x18\bR\bdeferred\x12)\n" +
-	"\x06metric\x18\r \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x1a\n" +
+	"\x06metric\x18\r \x01(\v2\x11.volley.v1.MetricR\x06metric\x126\n" +
+	"\aresults\x18x \x01(\v2\x16.volley.v1.ResultTableB\x04\x80\xd3\x18\bR\aresults\x128\n" +
+	"\tcompanion\x18y \x01(\v2\x14.volley.v1.CompanionB\x04\x80\xd3\x18\bR\tcompanion\x12\x1a\n" +
 	"\bpriority\x18\x0e \x01(\x05R\bpriority\x12\x1c\n" +
 	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\x12!\n" +
 	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12%\n" +
@@ -5910,7 +5939,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\x9b\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xc4\n" +
 	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -5949,7 +5978,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\x121\n" +
 	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\x123\n" +
 	"\n" +
-	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\x12\x14\n" +
+	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\x12'\n" +
+	"\x0fcompanion_error\x18x \x01(\tR\x0ecompanionError\x12\x14\n" +
 	"\x05group\x18\x1f \x01(\tR\x05group\x12\x16\n" +
 	"\x06hidden\x18  \x01(\bR\x06hidden\x12\x1b\n" +
 	"\tread_only\x18! \x01(\bR\breadOnly\x12!\n" +
@@ -6196,11 +6226,13 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Child)(nil),            // 56: volley.v1.Child
 	(*Saved)(nil),            // 57: volley.v1.Saved
 	(*Saving)(nil),           // 58: volley.v1.Saving
-	(*LimitUse)(nil),         // 59: volley.v1.LimitUse
-	(*Container)(nil),        // 60: volley.v1.Container
-	(*Tag)(nil),              // 61: volley.v1.Tag
-	(*Provenance)(nil),       // 62: volley.v1.Provenance
-	(*ImageWait)(nil),        // 63: volley.v1.ImageWait
+	(*ResultTable)(nil),      // 59: volley.v1.ResultTable
+	(*Companion)(nil),        // 60: volley.v1.Companion
+	(*LimitUse)(nil),         // 61: volley.v1.LimitUse
+	(*Container)(nil),        // 62: volley.v1.Container
+	(*Tag)(nil),              // 63: volley.v1.Tag
+	(*Provenance)(nil),       // 64: volley.v1.Provenance
+	(*ImageWait)(nil),        // 65: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6211,77 +6243,79 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	42, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	43, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
 	45, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	47, // 8: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	46, // 9: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	23, // 10: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 11: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 12: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	59, // 13: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 14: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 15: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 16: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	60, // 17: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 18: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	61, // 19: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 20: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	62, // 21: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	23, // 22: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	23, // 23: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 24: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 25: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	23, // 26: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 27: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 28: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	21, // 29: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	22, // 30: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	37, // 31: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	25, // 32: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	32, // 33: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 34: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	28, // 35: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	26, // 36: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	27, // 37: volley.v1.Table.cells:type_name -> volley.v1.Value
-	29, // 38: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	30, // 39: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	31, // 40: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	27, // 41: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 42: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 43: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 44: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	36, // 45: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	33, // 46: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 47: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	34, // 48: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	34, // 49: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	35, // 50: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	38, // 51: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	41, // 52: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 53: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 54: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	44, // 55: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 56: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 57: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 58: volley.v1.Job.state:type_name -> volley.v1.JobState
-	48, // 59: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	23, // 60: volley.v1.Job.labels:type_name -> volley.v1.Label
-	53, // 61: volley.v1.Job.best:type_name -> volley.v1.Best
-	45, // 62: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	52, // 63: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	51, // 64: volley.v1.Job.cost:type_name -> volley.v1.Money
-	50, // 65: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	63, // 66: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	61, // 67: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	55, // 68: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 69: volley.v1.Child.state:type_name -> volley.v1.JobState
-	54, // 70: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	58, // 71: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	57, // 72: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 73: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	59, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	60, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	47, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	46, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	23, // 12: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 13: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 14: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	61, // 15: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 16: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 17: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 18: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	62, // 19: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 20: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	63, // 21: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 22: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	64, // 23: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	23, // 24: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	23, // 25: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 26: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 27: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	23, // 28: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 29: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 30: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	21, // 31: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	22, // 32: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	37, // 33: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	25, // 34: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	32, // 35: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 36: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	28, // 37: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	26, // 38: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	27, // 39: volley.v1.Table.cells:type_name -> volley.v1.Value
+	29, // 40: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	30, // 41: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	31, // 42: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	27, // 43: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 44: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 45: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 46: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	36, // 47: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	33, // 48: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 49: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	34, // 50: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	34, // 51: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	35, // 52: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	38, // 53: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	41, // 54: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 55: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 56: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	44, // 57: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 58: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 59: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 60: volley.v1.Job.state:type_name -> volley.v1.JobState
+	48, // 61: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	23, // 62: volley.v1.Job.labels:type_name -> volley.v1.Label
+	53, // 63: volley.v1.Job.best:type_name -> volley.v1.Best
+	45, // 64: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	52, // 65: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	51, // 66: volley.v1.Job.cost:type_name -> volley.v1.Money
+	50, // 67: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	65, // 68: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	63, // 69: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	55, // 70: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 71: volley.v1.Child.state:type_name -> volley.v1.JobState
+	54, // 72: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	58, // 73: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	57, // 74: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 75: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6289,6 +6323,7 @@ func file_volley_v1_job_proto_init() {
 	if File_volley_v1_job_proto != nil {
 		return
 	}
+	file_volley_v1_companion_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()

@@ -4564,16 +4564,19 @@ func (x *SnapshotDrain) GetPassedMs() int64 {
 }
 
 type SnapshotJob struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec           *v1.JobSpec            `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	Size           uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	Array          bool                   `protobuf:"varint,4,opt,name=array,proto3" json:"array,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Created        int64                  `protobuf:"varint,6,opt,name=created,proto3" json:"created,omitempty"`
-	Started        int64                  `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
-	Stopped        int64                  `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	Terminal       bool                   `protobuf:"varint,9,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its companions since the submit or the last rerun, and why one has failed.
+	Companions     []uint64    `protobuf:"varint,120,rep,packed,name=companions,proto3" json:"companions,omitempty"`
+	CompanionError string      `protobuf:"bytes,121,opt,name=companion_error,json=companionError,proto3" json:"companion_error,omitempty"`
+	Id             uint64      `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Spec           *v1.JobSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Size           uint64      `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Array          bool        `protobuf:"varint,4,opt,name=array,proto3" json:"array,omitempty"`
+	IdempotencyKey string      `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Created        int64       `protobuf:"varint,6,opt,name=created,proto3" json:"created,omitempty"`
+	Started        int64       `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
+	Stopped        int64       `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Terminal       bool        `protobuf:"varint,9,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	// Runs.
 	Ready        []uint64  `protobuf:"varint,10,rep,packed,name=ready,proto3" json:"ready,omitempty"`
 	Cancelled    []uint64  `protobuf:"varint,11,rep,packed,name=cancelled,proto3" json:"cancelled,omitempty"`
@@ -4665,6 +4668,20 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
 	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *SnapshotJob) GetCompanions() []uint64 {
+	if x != nil {
+		return x.Companions
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetCompanionError() string {
+	if x != nil {
+		return x.CompanionError
+	}
+	return ""
 }
 
 func (x *SnapshotJob) GetId() uint64 {
@@ -6341,8 +6358,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xfe\f\n" +
-	"\vSnapshotJob\x12\x0e\n" +
+	"\f_deadline_ms\"\xd3\r\n" +
+	"\vSnapshotJob\x12$\n" +
+	"\n" +
+	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
+	"companions\x12-\n" +
+	"\x0fcompanion_error\x18y \x01(\tB\x04\x80\xd3\x18\bR\x0ecompanionError\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x14\n" +
