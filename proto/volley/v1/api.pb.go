@@ -1207,7 +1207,9 @@ type JobDetail struct {
 	// Not set: there is little to gain, or too little was measured.
 	SpotAdvice *SpotAdvice `protobuf:"bytes,20,opt,name=spot_advice,json=spotAdvice,proto3" json:"spot_advice,omitempty"`
 	// With `with_reused`: which tasks have reused a result, ascending.
-	Reused        []*ReusedTasks `protobuf:"bytes,21,rep,name=reused,proto3" json:"reused,omitempty"`
+	Reused []*ReusedTasks `protobuf:"bytes,21,rep,name=reused,proto3" json:"reused,omitempty"`
+	// With with_reused: the point jobs whose logs its tasks show, see SweepPoint.
+	PointJobs     []uint64 `protobuf:"varint,140,rep,packed,name=point_jobs,json=pointJobs,proto3" json:"point_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1280,6 +1282,13 @@ func (x *JobDetail) GetSpotAdvice() *SpotAdvice {
 func (x *JobDetail) GetReused() []*ReusedTasks {
 	if x != nil {
 		return x.Reused
+	}
+	return nil
+}
+
+func (x *JobDetail) GetPointJobs() []uint64 {
+	if x != nil {
+		return x.PointJobs
 	}
 	return nil
 }
@@ -5588,7 +5597,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fexplanations\x18\x03 \x03(\v21.volley.v1.DescribeJobsResponse.ExplanationsEntryR\fexplanations\x1a^\n" +
 	"\x11ExplanationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
-	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\x9b\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xbb\x02\n" +
 	"\tJobDetail\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12&\n" +
 	"\x05child\x18\x02 \x01(\v2\x10.volley.v1.ChildR\x05child\x12&\n" +
@@ -5597,7 +5606,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"depends_on\x18\x04 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x126\n" +
 	"\vspot_advice\x18\x14 \x01(\v2\x15.volley.v1.SpotAdviceR\n" +
 	"spotAdvice\x12.\n" +
-	"\x06reused\x18\x15 \x03(\v2\x16.volley.v1.ReusedTasksR\x06reused\"x\n" +
+	"\x06reused\x18\x15 \x03(\v2\x16.volley.v1.ReusedTasksR\x06reused\x12\x1e\n" +
+	"\n" +
+	"point_jobs\x18\x8c\x01 \x03(\x04R\tpointJobs\"x\n" +
 	"\vReusedTasks\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x1e\n" +

@@ -758,8 +758,11 @@ type JobSpec struct {
 	// Which nodes may run it, and how it is laid out over them.
 	Placement *Placement `protobuf:"bytes,19,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Several processes on several nodes that start together and end together.
-	// Exclusive with `space`: the indexes are its ranks.
+	// Without `space` the indexes are its ranks. With a sweep they are the points,
+	// and each runs as a point job: see SweepPoint. No other space is allowed.
 	MultiNode *MultiNode `protobuf:"bytes,20,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
+	// Set by the coordinator, in a point job.
+	SweepPoint *SweepPoint `protobuf:"bytes,140,opt,name=sweep_point,json=sweepPoint,proto3" json:"sweep_point,omitempty"`
 	// The user's estimate of the duration of one attempt, in milliseconds, for
 	// backfilling ahead of a large job. 0: `timeout_ms`, or the measured
 	// duration. It never stops a task.
@@ -1036,6 +1039,13 @@ func (x *JobSpec) GetPlacement() *Placement {
 func (x *JobSpec) GetMultiNode() *MultiNode {
 	if x != nil {
 		return x.MultiNode
+	}
+	return nil
+}
+
+func (x *JobSpec) GetSweepPoint() *SweepPoint {
+	if x != nil {
+		return x.SweepPoint
 	}
 	return nil
 }
@@ -1927,6 +1937,71 @@ func (x *MultiNode) GetHoldMs() int64 {
 	return 0
 }
 
+// SweepPoint marks a point job: the multi-node job that the coordinator makes for
+// one task of a sweep with `multi_node`. It is not listed, and is rerun and
+// deleted with its sweep. Needs Hello.knows_written_values.
+type SweepPoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sweep's job and task. The checkpoints of the ranks are that task's.
+	Job   uint64 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// All ranks get the parameters of point `index` of this.
+	Sweep         *Sweep `protobuf:"bytes,3,opt,name=sweep,proto3" json:"sweep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SweepPoint) Reset() {
+	*x = SweepPoint{}
+	mi := &file_volley_v1_job_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SweepPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SweepPoint) ProtoMessage() {}
+
+func (x *SweepPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SweepPoint.ProtoReflect.Descriptor instead.
+func (*SweepPoint) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SweepPoint) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *SweepPoint) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SweepPoint) GetSweep() *Sweep {
+	if x != nil {
+		return x.Sweep
+	}
+	return nil
+}
+
 // NodeGroup overrides the job's settings for some nodes of a multi-node job.
 type NodeGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1949,7 +2024,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2036,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2049,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -2036,7 +2111,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2123,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2136,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EnvVar) GetName() string {
@@ -2088,7 +2163,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2175,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2188,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Label) GetKey() string {
@@ -2145,7 +2220,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2232,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2245,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -2251,7 +2326,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2338,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2351,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -2337,7 +2412,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2424,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2437,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Table) GetColumns() []string {
@@ -2399,7 +2474,7 @@ type Value struct {
 	// 007; in a table also 1e-4 and True. Commands get it in place of the value,
 	// which it must equal. Empty: the default format.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	// With string_value: that is a JSON list or object, and stays one in
+	// With string_value: that is a JSON list, object or null, and stays one in
 	// VOLLEY_PARAMS.
 	Json bool `protobuf:"varint,6,opt,name=json,proto3" json:"json,omitempty"`
 	// With a number or boolean: it is a cell in a column of text, such as 007.
@@ -2411,7 +2486,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2423,7 +2498,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2436,7 +2511,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2555,7 +2630,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2642,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2655,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Param) GetName() string {
@@ -2685,7 +2760,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2772,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2785,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -2735,7 +2810,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2822,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2835,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -2808,7 +2883,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2895,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2908,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -2905,7 +2980,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2992,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3005,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Map) GetOver() string {
@@ -3057,7 +3132,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3144,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3157,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -3182,7 +3257,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3269,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3282,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -3239,7 +3314,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3326,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3339,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -3303,7 +3378,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3390,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3403,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -3409,7 +3484,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3496,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3509,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -3498,7 +3573,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3585,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3598,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -3580,7 +3655,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3667,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,7 +3680,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -3636,7 +3711,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3723,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3736,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -3692,7 +3767,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3779,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3792,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -3762,7 +3837,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3849,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3862,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -3828,7 +3903,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3915,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3928,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -3899,7 +3974,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3986,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +3999,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -4002,7 +4077,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4089,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4102,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Metric) GetName() string {
@@ -4085,7 +4160,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4172,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4185,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Input) GetPath() string {
@@ -4210,7 +4285,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4297,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4310,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -4278,7 +4353,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4365,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4378,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -4404,6 +4479,10 @@ type Job struct {
 	GangAttempt  uint32 `protobuf:"varint,23,opt,name=gang_attempt,json=gangAttempt,proto3" json:"gang_attempt,omitempty"`
 	// It is a multi-node job; `size` counts its ranks, which are "17#0", "17#1", …
 	MultiNode bool `protobuf:"varint,24,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
+	// Of a point job (see SweepPoint): the task that it runs, as in "17:3".
+	SweepTask string `protobuf:"bytes,140,opt,name=sweep_task,json=sweepTask,proto3" json:"sweep_task,omitempty"`
+	// It is a sweep whose tasks run as point jobs.
+	MultiNodeSweep bool `protobuf:"varint,141,opt,name=multi_node_sweep,json=multiNodeSweep,proto3" json:"multi_node_sweep,omitempty"`
 	// Who submitted it, see JobService.SubmitJob; empty: not known.
 	User string `protobuf:"bytes,25,opt,name=user,proto3" json:"user,omitempty"`
 	// Work lost to interruptions; not set: none.
@@ -4443,7 +4522,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4534,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4547,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Job) GetId() string {
@@ -4646,6 +4725,20 @@ func (x *Job) GetMultiNode() bool {
 	return false
 }
 
+func (x *Job) GetSweepTask() string {
+	if x != nil {
+		return x.SweepTask
+	}
+	return ""
+}
+
+func (x *Job) GetMultiNodeSweep() bool {
+	if x != nil {
+		return x.MultiNodeSweep
+	}
+	return false
+}
+
 func (x *Job) GetUser() string {
 	if x != nil {
 		return x.User
@@ -4769,7 +4862,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4874,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4887,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -4849,7 +4942,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +4954,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +4967,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -4919,7 +5012,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4931,7 +5024,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4944,7 +5037,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -4985,7 +5078,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4997,7 +5090,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5010,7 +5103,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -5057,7 +5150,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5069,7 +5162,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5082,7 +5175,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -5205,7 +5298,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5217,7 +5310,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5230,7 +5323,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -5325,7 +5418,11 @@ type Child struct {
 	// Value of the job's metric.
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
-	ReusedFrom   string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
+	ReusedFrom string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
+	// In a sweep with `multi_node`: the id of the point job that has the task's
+	// ranks (empty: none yet), and the rank whose attempts, result and log it shows.
+	PointJob     string `protobuf:"bytes,140,opt,name=point_job,json=pointJob,proto3" json:"point_job,omitempty"`
+	PointRank    uint64 `protobuf:"varint,141,opt,name=point_rank,json=pointRank,proto3" json:"point_rank,omitempty"`
 	StatusReason string `protobuf:"bytes,8,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
 	// The working directory of the last attempt. Only in DescribeJobs of one
 	// task.
@@ -5351,7 +5448,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5363,7 +5460,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5376,7 +5473,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -5426,6 +5523,20 @@ func (x *Child) GetReusedFrom() string {
 		return x.ReusedFrom
 	}
 	return ""
+}
+
+func (x *Child) GetPointJob() string {
+	if x != nil {
+		return x.PointJob
+	}
+	return ""
+}
+
+func (x *Child) GetPointRank() uint64 {
+	if x != nil {
+		return x.PointRank
+	}
+	return 0
 }
 
 func (x *Child) GetStatusReason() string {
@@ -5498,7 +5609,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5621,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5634,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -5565,7 +5676,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5688,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5701,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5625,7 +5736,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xf1\r\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xb0\x0e\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5661,7 +5772,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06labels\x18\x12 \x03(\v2\x10.volley.v1.LabelR\x06labels\x122\n" +
 	"\tplacement\x18\x13 \x01(\v2\x14.volley.v1.PlacementR\tplacement\x123\n" +
 	"\n" +
-	"multi_node\x18\x14 \x01(\v2\x14.volley.v1.MultiNodeR\tmultiNode\x12\x1f\n" +
+	"multi_node\x18\x14 \x01(\v2\x14.volley.v1.MultiNodeR\tmultiNode\x12=\n" +
+	"\vsweep_point\x18\x8c\x01 \x01(\v2\x15.volley.v1.SweepPointB\x04\x80\xd3\x18\bR\n" +
+	"sweepPoint\x12\x1f\n" +
 	"\vestimate_ms\x18\x15 \x01(\x03R\n" +
 	"estimateMs\x12+\n" +
 	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x125\n" +
@@ -5747,7 +5860,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06groups\x18\x06 \x03(\v2\x14.volley.v1.NodeGroupR\x06groups\x12\x1b\n" +
 	"\tslurm_env\x18\a \x01(\bR\bslurmEnv\x12#\n" +
 	"\rshare_workers\x18\b \x01(\bR\fshareWorkers\x12\x17\n" +
-	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\"\xd9\x01\n" +
+	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\"n\n" +
+	"\n" +
+	"SweepPoint\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
+	"\x05index\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x05index\x12,\n" +
+	"\x05sweep\x18\x03 \x01(\v2\x10.volley.v1.SweepB\x04\x80\xd3\x18\bR\x05sweep\"\xd9\x01\n" +
 	"\tNodeGroup\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x18\n" +
@@ -5939,8 +6057,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xc4\n" +
-	"\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\x8f\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5971,7 +6088,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x0eranks_per_node\x18\x16 \x01(\rR\franksPerNode\x12!\n" +
 	"\fgang_attempt\x18\x17 \x01(\rR\vgangAttempt\x12\x1d\n" +
 	"\n" +
-	"multi_node\x18\x18 \x01(\bR\tmultiNode\x12\x12\n" +
+	"multi_node\x18\x18 \x01(\bR\tmultiNode\x12\x1e\n" +
+	"\n" +
+	"sweep_task\x18\x8c\x01 \x01(\tR\tsweepTask\x12)\n" +
+	"\x10multi_node_sweep\x18\x8d\x01 \x01(\bR\x0emultiNodeSweep\x12\x12\n" +
 	"\x04user\x18\x19 \x01(\tR\x04user\x12>\n" +
 	"\rinterruptions\x18\x1a \x01(\v2\x18.volley.v1.InterruptionsR\rinterruptions\x12$\n" +
 	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12\x1b\n" +
@@ -6048,7 +6168,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xc8\x04\n" +
+	"\x12_memory_busy_milli\"\x86\x05\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -6057,7 +6177,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06output\x18\x05 \x01(\tR\x06output\x12\x1b\n" +
 	"\x06metric\x18\x06 \x01(\x01H\x00R\x06metric\x88\x01\x01\x12\x1f\n" +
 	"\vreused_from\x18\a \x01(\tR\n" +
-	"reusedFrom\x12#\n" +
+	"reusedFrom\x12\x1c\n" +
+	"\tpoint_job\x18\x8c\x01 \x01(\tR\bpointJob\x12\x1e\n" +
+	"\n" +
+	"point_rank\x18\x8d\x01 \x01(\x04R\tpointRank\x12#\n" +
 	"\rstatus_reason\x18\b \x01(\tR\fstatusReason\x12\x18\n" +
 	"\aworkdir\x18\t \x01(\tR\aworkdir\x12)\n" +
 	"\x06saving\x18\n" +
@@ -6165,7 +6288,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -6188,134 +6311,137 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*CheckpointSource)(nil), // 18: volley.v1.CheckpointSource
 	(*Placement)(nil),        // 19: volley.v1.Placement
 	(*MultiNode)(nil),        // 20: volley.v1.MultiNode
-	(*NodeGroup)(nil),        // 21: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 22: volley.v1.EnvVar
-	(*Label)(nil),            // 23: volley.v1.Label
-	(*Space)(nil),            // 24: volley.v1.Space
-	(*Sweep)(nil),            // 25: volley.v1.Sweep
-	(*Table)(nil),            // 26: volley.v1.Table
-	(*Value)(nil),            // 27: volley.v1.Value
-	(*Param)(nil),            // 28: volley.v1.Param
-	(*Choices)(nil),          // 29: volley.v1.Choices
-	(*FloatRange)(nil),       // 30: volley.v1.FloatRange
-	(*IntRange)(nil),         // 31: volley.v1.IntRange
-	(*Map)(nil),              // 32: volley.v1.Map
-	(*DataSet)(nil),          // 33: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 34: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 35: volley.v1.EarlierRows
-	(*Shard)(nil),            // 36: volley.v1.Shard
-	(*Resources)(nil),        // 37: volley.v1.Resources
-	(*GpuRequest)(nil),       // 38: volley.v1.GpuRequest
-	(*Retry)(nil),            // 39: volley.v1.Retry
-	(*MaxFailures)(nil),      // 40: volley.v1.MaxFailures
-	(*RetryRule)(nil),        // 41: volley.v1.RetryRule
-	(*Dependency)(nil),       // 42: volley.v1.Dependency
-	(*Deferred)(nil),         // 43: volley.v1.Deferred
-	(*DeferredRecords)(nil),  // 44: volley.v1.DeferredRecords
-	(*Metric)(nil),           // 45: volley.v1.Metric
-	(*Input)(nil),            // 46: volley.v1.Input
-	(*ProjectLayout)(nil),    // 47: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 48: volley.v1.Counts
-	(*Job)(nil),              // 49: volley.v1.Job
-	(*RecordCounts)(nil),     // 50: volley.v1.RecordCounts
-	(*Money)(nil),            // 51: volley.v1.Money
-	(*Interruptions)(nil),    // 52: volley.v1.Interruptions
-	(*Best)(nil),             // 53: volley.v1.Best
-	(*Attempt)(nil),          // 54: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 55: volley.v1.GpuUsage
-	(*Child)(nil),            // 56: volley.v1.Child
-	(*Saved)(nil),            // 57: volley.v1.Saved
-	(*Saving)(nil),           // 58: volley.v1.Saving
-	(*ResultTable)(nil),      // 59: volley.v1.ResultTable
-	(*Companion)(nil),        // 60: volley.v1.Companion
-	(*LimitUse)(nil),         // 61: volley.v1.LimitUse
-	(*Container)(nil),        // 62: volley.v1.Container
-	(*Tag)(nil),              // 63: volley.v1.Tag
-	(*Provenance)(nil),       // 64: volley.v1.Provenance
-	(*ImageWait)(nil),        // 65: volley.v1.ImageWait
+	(*SweepPoint)(nil),       // 21: volley.v1.SweepPoint
+	(*NodeGroup)(nil),        // 22: volley.v1.NodeGroup
+	(*EnvVar)(nil),           // 23: volley.v1.EnvVar
+	(*Label)(nil),            // 24: volley.v1.Label
+	(*Space)(nil),            // 25: volley.v1.Space
+	(*Sweep)(nil),            // 26: volley.v1.Sweep
+	(*Table)(nil),            // 27: volley.v1.Table
+	(*Value)(nil),            // 28: volley.v1.Value
+	(*Param)(nil),            // 29: volley.v1.Param
+	(*Choices)(nil),          // 30: volley.v1.Choices
+	(*FloatRange)(nil),       // 31: volley.v1.FloatRange
+	(*IntRange)(nil),         // 32: volley.v1.IntRange
+	(*Map)(nil),              // 33: volley.v1.Map
+	(*DataSet)(nil),          // 34: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 35: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 36: volley.v1.EarlierRows
+	(*Shard)(nil),            // 37: volley.v1.Shard
+	(*Resources)(nil),        // 38: volley.v1.Resources
+	(*GpuRequest)(nil),       // 39: volley.v1.GpuRequest
+	(*Retry)(nil),            // 40: volley.v1.Retry
+	(*MaxFailures)(nil),      // 41: volley.v1.MaxFailures
+	(*RetryRule)(nil),        // 42: volley.v1.RetryRule
+	(*Dependency)(nil),       // 43: volley.v1.Dependency
+	(*Deferred)(nil),         // 44: volley.v1.Deferred
+	(*DeferredRecords)(nil),  // 45: volley.v1.DeferredRecords
+	(*Metric)(nil),           // 46: volley.v1.Metric
+	(*Input)(nil),            // 47: volley.v1.Input
+	(*ProjectLayout)(nil),    // 48: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 49: volley.v1.Counts
+	(*Job)(nil),              // 50: volley.v1.Job
+	(*RecordCounts)(nil),     // 51: volley.v1.RecordCounts
+	(*Money)(nil),            // 52: volley.v1.Money
+	(*Interruptions)(nil),    // 53: volley.v1.Interruptions
+	(*Best)(nil),             // 54: volley.v1.Best
+	(*Attempt)(nil),          // 55: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 56: volley.v1.GpuUsage
+	(*Child)(nil),            // 57: volley.v1.Child
+	(*Saved)(nil),            // 58: volley.v1.Saved
+	(*Saving)(nil),           // 59: volley.v1.Saving
+	(*ResultTable)(nil),      // 60: volley.v1.ResultTable
+	(*Companion)(nil),        // 61: volley.v1.Companion
+	(*LimitUse)(nil),         // 62: volley.v1.LimitUse
+	(*Container)(nil),        // 63: volley.v1.Container
+	(*Tag)(nil),              // 64: volley.v1.Tag
+	(*Provenance)(nil),       // 65: volley.v1.Provenance
+	(*ImageWait)(nil),        // 66: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	24, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	37, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	39, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	40, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	42, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	43, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	45, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	59, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	60, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	47, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	46, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	23, // 12: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	25, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	38, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	40, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	41, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	43, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	44, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	46, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	60, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	61, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	48, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	47, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	24, // 12: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	19, // 13: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	20, // 14: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	61, // 15: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 16: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 17: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 18: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	62, // 19: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 20: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	63, // 21: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 22: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	64, // 23: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	23, // 24: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	23, // 25: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 26: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 27: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	23, // 28: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 29: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 30: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	21, // 31: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	22, // 32: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	37, // 33: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	25, // 34: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	32, // 35: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 36: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	28, // 37: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	26, // 38: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	27, // 39: volley.v1.Table.cells:type_name -> volley.v1.Value
-	29, // 40: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	30, // 41: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	31, // 42: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	27, // 43: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 44: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 45: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 46: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	36, // 47: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	33, // 48: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 49: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	34, // 50: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	34, // 51: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	35, // 52: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	38, // 53: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	41, // 54: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 55: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 56: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	44, // 57: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 58: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 59: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 60: volley.v1.Job.state:type_name -> volley.v1.JobState
-	48, // 61: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	23, // 62: volley.v1.Job.labels:type_name -> volley.v1.Label
-	53, // 63: volley.v1.Job.best:type_name -> volley.v1.Best
-	45, // 64: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	52, // 65: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	51, // 66: volley.v1.Job.cost:type_name -> volley.v1.Money
-	50, // 67: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	65, // 68: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	63, // 69: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	55, // 70: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 71: volley.v1.Child.state:type_name -> volley.v1.JobState
-	54, // 72: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	58, // 73: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	57, // 74: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 75: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	21, // 15: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	62, // 16: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 17: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 18: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 19: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	63, // 20: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 21: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	64, // 22: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 23: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	65, // 24: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	24, // 25: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	24, // 26: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 27: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 28: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	24, // 29: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 30: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 31: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	22, // 32: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	26, // 33: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	23, // 34: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	38, // 35: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	26, // 36: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	33, // 37: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 38: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	29, // 39: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	27, // 40: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	28, // 41: volley.v1.Table.cells:type_name -> volley.v1.Value
+	30, // 42: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	31, // 43: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	32, // 44: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	28, // 45: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 46: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 47: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 48: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	37, // 49: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	34, // 50: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 51: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	35, // 52: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	35, // 53: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	36, // 54: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	39, // 55: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	42, // 56: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 57: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 58: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	45, // 59: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 60: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 61: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 62: volley.v1.Job.state:type_name -> volley.v1.JobState
+	49, // 63: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	24, // 64: volley.v1.Job.labels:type_name -> volley.v1.Label
+	54, // 65: volley.v1.Job.best:type_name -> volley.v1.Best
+	46, // 66: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	53, // 67: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	52, // 68: volley.v1.Job.cost:type_name -> volley.v1.Money
+	51, // 69: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	66, // 70: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	64, // 71: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	56, // 72: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 73: volley.v1.Child.state:type_name -> volley.v1.JobState
+	55, // 74: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	59, // 75: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	58, // 76: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 77: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6329,40 +6455,40 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_tag_proto_init()
-	file_volley_v1_job_proto_msgTypes[13].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[14].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[16].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[18].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[25].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[26].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[33].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[34].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[44].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[45].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[47].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

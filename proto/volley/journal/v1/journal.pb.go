@@ -1092,11 +1092,13 @@ func (x *Init) GetClusterId() string {
 }
 
 type Submit struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Spec           *v1.JobSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Size           uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	Array          bool                   `protobuf:"varint,3,opt,name=array,proto3" json:"array,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *v1.JobSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Size  uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Array bool                   `protobuf:"varint,3,opt,name=array,proto3" json:"array,omitempty"`
+	// Must be set for a sweep with multi_node, which older programs refuse.
+	MultiNodeSweep bool   `protobuf:"varint,140,opt,name=multi_node_sweep,json=multiNodeSweep,proto3" json:"multi_node_sweep,omitempty"`
+	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Dependencies with ids resolved.
 	DependsOn []*Depend `protobuf:"bytes,5,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	Reuse     []*Reuse  `protobuf:"bytes,6,rep,name=reuse,proto3" json:"reuse,omitempty"`
@@ -1178,6 +1180,13 @@ func (x *Submit) GetSize() uint64 {
 func (x *Submit) GetArray() bool {
 	if x != nil {
 		return x.Array
+	}
+	return false
+}
+
+func (x *Submit) GetMultiNodeSweep() bool {
+	if x != nil {
+		return x.MultiNodeSweep
 	}
 	return false
 }
@@ -4600,9 +4609,13 @@ type SnapshotJob struct {
 	// Leases with a smaller number get no further tasks.
 	Fence uint64 `protobuf:"varint,28,opt,name=fence,proto3" json:"fence,omitempty"`
 	// Runs: the part of killing that must be stopped even if it is running.
-	Stopping []uint64         `protobuf:"varint,29,rep,packed,name=stopping,proto3" json:"stopping,omitempty"`
-	Gang     *SnapshotGang    `protobuf:"bytes,30,opt,name=gang,proto3" json:"gang,omitempty"`
-	Packing  *SnapshotPacking `protobuf:"bytes,31,opt,name=packing,proto3" json:"packing,omitempty"`
+	Stopping []uint64      `protobuf:"varint,29,rep,packed,name=stopping,proto3" json:"stopping,omitempty"`
+	Gang     *SnapshotGang `protobuf:"bytes,30,opt,name=gang,proto3" json:"gang,omitempty"`
+	// Of a sweep with multi_node, three numbers for each reused result, ascending:
+	// the task, and the point job and rank that ran it. The spec of a point job has
+	// only the job and index of its sweep_point here: the rest is its sweep's.
+	ReusedPoints []uint64         `protobuf:"varint,140,rep,packed,name=reused_points,json=reusedPoints,proto3" json:"reused_points,omitempty"`
+	Packing      *SnapshotPacking `protobuf:"bytes,31,opt,name=packing,proto3" json:"packing,omitempty"`
 	// Runs: tasks that were stopped once because their devices were idle.
 	Reclaimed []uint64 `protobuf:"varint,32,rep,packed,name=reclaimed,proto3" json:"reclaimed,omitempty"`
 	User      string   `protobuf:"bytes,33,opt,name=user,proto3" json:"user,omitempty"`
@@ -4890,6 +4903,13 @@ func (x *SnapshotJob) GetStopping() []uint64 {
 func (x *SnapshotJob) GetGang() *SnapshotGang {
 	if x != nil {
 		return x.Gang
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetReusedPoints() []uint64 {
+	if x != nil {
+		return x.ReusedPoints
 	}
 	return nil
 }
@@ -6084,11 +6104,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xcc\x04\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xfd\x04\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
-	"\x05array\x18\x03 \x01(\bR\x05array\x12'\n" +
+	"\x05array\x18\x03 \x01(\bR\x05array\x12/\n" +
+	"\x10multi_node_sweep\x18\x8c\x01 \x01(\bB\x04\x80\xd3\x18\bR\x0emultiNodeSweep\x12'\n" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x128\n" +
 	"\n" +
 	"depends_on\x18\x05 \x03(\v2\x19.volley.journal.v1.DependR\tdependsOn\x12.\n" +
@@ -6358,7 +6379,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xd3\r\n" +
+	"\f_deadline_ms\"\xff\r\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -6399,7 +6420,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tlost_runs\x18\x1b \x01(\x04R\blostRuns\x12\x14\n" +
 	"\x05fence\x18\x1c \x01(\x04R\x05fence\x12\x1a\n" +
 	"\bstopping\x18\x1d \x03(\x04R\bstopping\x123\n" +
-	"\x04gang\x18\x1e \x01(\v2\x1f.volley.journal.v1.SnapshotGangR\x04gang\x12<\n" +
+	"\x04gang\x18\x1e \x01(\v2\x1f.volley.journal.v1.SnapshotGangR\x04gang\x12*\n" +
+	"\rreused_points\x18\x8c\x01 \x03(\x04B\x04\x80\xd3\x18\bR\freusedPoints\x12<\n" +
 	"\apacking\x18\x1f \x01(\v2\".volley.journal.v1.SnapshotPackingR\apacking\x12\x1c\n" +
 	"\treclaimed\x18  \x03(\x04R\treclaimed\x12\x12\n" +
 	"\x04user\x18! \x01(\tR\x04user\x12\x14\n" +
