@@ -753,6 +753,8 @@ type JobSpec struct {
 	// own working directory under the same relative path, part of the
 	// identity of every point.
 	Inputs []*Input `protobuf:"bytes,17,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Unset: no files are kept with the results.
+	Outputs *Outputs `protobuf:"bytes,100,opt,name=outputs,proto3" json:"outputs,omitempty"`
 	// Arbitrary labels, for filters.
 	Labels []*Label `protobuf:"bytes,18,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Which nodes may run it, and how it is laid out over them.
@@ -1018,6 +1020,13 @@ func (x *JobSpec) GetLayout() *ProjectLayout {
 func (x *JobSpec) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *JobSpec) GetOutputs() *Outputs {
+	if x != nil {
+		return x.Outputs
 	}
 	return nil
 }
@@ -5415,6 +5424,8 @@ type Child struct {
 	// JSON object: what the task reported. In DescribeJobs of a running task, this
 	// and `metric` are its InterimResult.
 	Output string `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
+	// Its outputs, sorted by name. In most maps they belong to records, not tasks.
+	Files []*OutputFile `protobuf:"bytes,100,rep,name=files,proto3" json:"files,omitempty"`
 	// Value of the job's metric.
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
@@ -5509,6 +5520,13 @@ func (x *Child) GetOutput() string {
 		return x.Output
 	}
 	return ""
+}
+
+func (x *Child) GetFiles() []*OutputFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
 }
 
 func (x *Child) GetMetric() float64 {
@@ -5736,7 +5754,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xb0\x0e\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xe4\x0e\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5768,7 +5786,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x126\n" +
 	"\x06layout\x18F \x01(\v2\x18.volley.v1.ProjectLayoutB\x04\x80\xd3\x18\bR\x06layout\x12(\n" +
-	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12(\n" +
+	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x122\n" +
+	"\aoutputs\x18d \x01(\v2\x12.volley.v1.OutputsB\x04\x80\xd3\x18\bR\aoutputs\x12(\n" +
 	"\x06labels\x18\x12 \x03(\v2\x10.volley.v1.LabelR\x06labels\x122\n" +
 	"\tplacement\x18\x13 \x01(\v2\x14.volley.v1.PlacementR\tplacement\x123\n" +
 	"\n" +
@@ -6168,13 +6187,14 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\x86\x05\n" +
+	"\x12_memory_busy_milli\"\xb3\x05\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
 	"\battempts\x18\x03 \x03(\v2\x12.volley.v1.AttemptR\battempts\x12\x16\n" +
 	"\x06params\x18\x04 \x01(\tR\x06params\x12\x16\n" +
-	"\x06output\x18\x05 \x01(\tR\x06output\x12\x1b\n" +
+	"\x06output\x18\x05 \x01(\tR\x06output\x12+\n" +
+	"\x05files\x18d \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x1b\n" +
 	"\x06metric\x18\x06 \x01(\x01H\x00R\x06metric\x88\x01\x01\x12\x1f\n" +
 	"\vreused_from\x18\a \x01(\tR\n" +
 	"reusedFrom\x12\x1c\n" +
@@ -6352,11 +6372,13 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Saving)(nil),           // 59: volley.v1.Saving
 	(*ResultTable)(nil),      // 60: volley.v1.ResultTable
 	(*Companion)(nil),        // 61: volley.v1.Companion
-	(*LimitUse)(nil),         // 62: volley.v1.LimitUse
-	(*Container)(nil),        // 63: volley.v1.Container
-	(*Tag)(nil),              // 64: volley.v1.Tag
-	(*Provenance)(nil),       // 65: volley.v1.Provenance
-	(*ImageWait)(nil),        // 66: volley.v1.ImageWait
+	(*Outputs)(nil),          // 62: volley.v1.Outputs
+	(*LimitUse)(nil),         // 63: volley.v1.LimitUse
+	(*Container)(nil),        // 64: volley.v1.Container
+	(*Tag)(nil),              // 65: volley.v1.Tag
+	(*Provenance)(nil),       // 66: volley.v1.Provenance
+	(*ImageWait)(nil),        // 67: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 68: volley.v1.OutputFile
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6371,77 +6393,79 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	61, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
 	48, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
 	47, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	24, // 12: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 13: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 14: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	21, // 15: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	62, // 16: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 17: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 18: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 19: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	63, // 20: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 21: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	64, // 22: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 23: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	65, // 24: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	24, // 25: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	24, // 26: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 27: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 28: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	24, // 29: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 30: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 31: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	22, // 32: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	26, // 33: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	23, // 34: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	38, // 35: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	26, // 36: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	33, // 37: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 38: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	29, // 39: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	27, // 40: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	28, // 41: volley.v1.Table.cells:type_name -> volley.v1.Value
-	30, // 42: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	31, // 43: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	32, // 44: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	28, // 45: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 46: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 47: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 48: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	37, // 49: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	34, // 50: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 51: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	35, // 52: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	35, // 53: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	36, // 54: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	39, // 55: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	42, // 56: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 57: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 58: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	45, // 59: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 60: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 61: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 62: volley.v1.Job.state:type_name -> volley.v1.JobState
-	49, // 63: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	24, // 64: volley.v1.Job.labels:type_name -> volley.v1.Label
-	54, // 65: volley.v1.Job.best:type_name -> volley.v1.Best
-	46, // 66: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	53, // 67: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	52, // 68: volley.v1.Job.cost:type_name -> volley.v1.Money
-	51, // 69: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	66, // 70: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	64, // 71: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	56, // 72: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 73: volley.v1.Child.state:type_name -> volley.v1.JobState
-	55, // 74: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	59, // 75: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	58, // 76: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 77: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	62, // 12: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	24, // 13: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 14: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 15: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	21, // 16: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	63, // 17: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 18: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 19: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 20: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	64, // 21: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 22: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	65, // 23: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 24: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	66, // 25: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	24, // 26: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	24, // 27: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 28: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 29: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	24, // 30: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 31: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 32: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	22, // 33: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	26, // 34: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	23, // 35: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	38, // 36: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	26, // 37: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	33, // 38: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 39: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	29, // 40: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	27, // 41: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	28, // 42: volley.v1.Table.cells:type_name -> volley.v1.Value
+	30, // 43: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	31, // 44: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	32, // 45: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	28, // 46: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 47: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 48: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 49: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	37, // 50: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	34, // 51: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 52: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	35, // 53: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	35, // 54: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	36, // 55: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	39, // 56: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	42, // 57: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 58: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 59: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	45, // 60: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 61: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 62: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 63: volley.v1.Job.state:type_name -> volley.v1.JobState
+	49, // 64: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	24, // 65: volley.v1.Job.labels:type_name -> volley.v1.Label
+	54, // 66: volley.v1.Job.best:type_name -> volley.v1.Best
+	46, // 67: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	53, // 68: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	52, // 69: volley.v1.Job.cost:type_name -> volley.v1.Money
+	51, // 70: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	67, // 71: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	65, // 72: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	56, // 73: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 74: volley.v1.Child.state:type_name -> volley.v1.JobState
+	55, // 75: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	68, // 76: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	59, // 77: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	58, // 78: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 79: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6453,6 +6477,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_format_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_output_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_job_proto_msgTypes[14].OneofWrappers = []any{

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package remote lists and reads the data of maps in S3 and compatible servers.
+// Package remote lists and reads the data of maps in S3 and compatible servers, and writes objects for
+// package destination.
 //
 // Credentials, region and endpoint come from where the AWS command line has them: the environment,
 // ~/.aws, the machine's role. Without any, requests are not signed, which is enough for a public bucket.
@@ -8,7 +9,7 @@
 // process's credentials to another server. A job brings an endpoint only together with credentials of
 // its own: see [ExportCredentials] and [NewClient].
 //
-// An object is read only if it still has the ETag that it was listed with. So a task never gets other
+// A map's object is read only if it still has the ETag that it was listed with. So a task never gets other
 // data than its record stands for, and to have a worker read an object one must know its ETag.
 //
 // Once the SDK has got a whole object from a bucket, later ones are requested without its middleware and

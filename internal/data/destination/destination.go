@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package destination
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+)
+
+// digestKey is the key of Options.Digest in the metadata of an object.
+const digestKey = "sha256"
+
+// IsURL reports whether where is in S3.
+func IsURL(where string) bool { return remote.IsURL(where) }
+
+// Check refuses a malformed URL, and those of other services, which would be taken for paths.
+func Check(where string) error {
+	if IsURL(where) {
+		return remote.CheckURL(where)
+	}
+	if scheme, _, found := strings.Cut(where, "://"); found && !strings.Contains(scheme, "/") {
+		return fmt.Errorf("%s:// is not supported: write a path or an s3:// URL", scheme)
+	}
+	return nil
+}
+
+// Join returns the place of a relative path in a folder.
+func Join(folder, name string) string {
+	if IsURL(folder) {
+		return strings.TrimSuffix(folder, "/") + path.Clean("/"+name)
+	}
+	return filepath.Join(folder, name)
+}
+
+// Options say how a file is written.
+type Options struct {
+	// Mode has the permission bits before the umask. 0: 0o666.
+	Mode fs.FileMode
+	// Digest is the SHA-256 of the content. HasContent knows an object in S3 only by this.
+	Digest []byte
+}
+
+// Write replaces the file at where with what write writes, and makes its folders. After an error it is as it was.
+func Write(ctx context.Context, where string, o Options, write func(io.Writer) error) error {
+	if IsURL(where) {
+		metadata := map[string]string{}
+		if o.Digest != nil {
+			metadata[digestKey] = hex.EncodeToString(o.Digest)
+		}
+		return remote.Upload(ctx, where, metadata, write)
+	}
+	err := writeFile(where, cmp.Or(o.Mode, 0o666), write)
+	// The name of the temporary file means nothing to the user.
+	if e, ok := errors.AsType[*fs.PathError](err); ok && strings.HasPrefix(filepath.Base(e.Path), atomicfile.Prefix) {
+		return &fs.PathError{Op: "write", Path: where, Err: e.Err}
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return &fs.PathError{Op: "write", Path: where, Err: e.Err}
+	}
+	return err
+}
+
+func writeFile(path string, mode fs.FileMode, write func(io.Writer) error) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	f, err := atomicfile.Create(path, mode)
+	if err != nil {
+		return err
+	}
+	defer f.Discard()
+	if err := write(f.File); err != nil {
+		return err
+	}
+	return f.Commit()
+}
+
+// HasContent reports whether where is known to have the content with that size and SHA-256. It reads a local file.
+func HasContent(ctx context.Context, where string, size int64, digest []byte) bool {
+	if IsURL(where) {
+		metadata, err := remote.Metadata(ctx, where)
+		return err == nil && metadata[digestKey] == hex.EncodeToString(digest)
+	}
+	if info, err := os.Stat(where); err != nil || !info.Mode().IsRegular() || info.Size() != size {
+		return false
+	}
+	f, err := os.Open(where)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, f)
+	return err == nil && bytes.Equal(hash.Sum(nil), digest)
+}
+
+// Open reads a file. The error for a missing one wraps fs.ErrNotExist.
+func Open(ctx context.Context, where string) (io.ReadCloser, error) {
+	if !IsURL(where) {
+		return os.Open(where)
+	}
+	body, err := remote.OpenCurrent(ctx, where)
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = &fs.PathError{Op: "open", Path: where, Err: fs.ErrNotExist}
+	}
+	return body, err
+}
+
+// Entry is a file in a folder.
+type Entry struct {
+	Name string
+	Size int64 // in bytes
+}
+
+// List returns the files directly in a folder, sorted by name. A missing folder has none.
+func List(ctx context.Context, folder string) (entries []Entry, _ error) {
+	if IsURL(folder) {
+		objects, err := remote.ListFolder(ctx, folder)
+		for _, o := range objects {
+			entries = append(entries, Entry{path.Base(o.Key), o.Size})
+		}
+		slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+		return entries, err
+	}
+	found, err := os.ReadDir(folder)
+	for _, e := range found {
+		info, statErr := e.Info()
+		if statErr == nil && !info.IsDir() {
+			entries = append(entries, Entry{e.Name(), info.Size()})
+		}
+		err = cmp.Or(err, ignoreMissing(statErr))
+	}
+	return entries, ignoreMissing(err)
+}
+
+// Remove deletes a file. A missing one is no error.
+func Remove(ctx context.Context, where string) error {
+	if IsURL(where) {
+		return ignoreMissing(remote.Remove(ctx, where))
+	}
+	return ignoreMissing(os.Remove(where))
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	return err
+}
