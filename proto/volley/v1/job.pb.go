@@ -2982,7 +2982,9 @@ type Map struct {
 	Encoding  string `protobuf:"bytes,10,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	// With `serve`: the program reads records from its standard input instead, one
 	// JSON object a line, and prints one row a line, in the same order.
-	ServeLines    bool `protobuf:"varint,11,opt,name=serve_lines,json=serveLines,proto3" json:"serve_lines,omitempty"`
+	ServeLines bool `protobuf:"varint,11,opt,name=serve_lines,json=serveLines,proto3" json:"serve_lines,omitempty"`
+	// Not set: the map has the records of `data` only.
+	Grow          *Grow `protobuf:"bytes,150,opt,name=grow,proto3" json:"grow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3099,6 +3101,13 @@ func (x *Map) GetServeLines() bool {
 		return x.ServeLines
 	}
 	return false
+}
+
+func (x *Map) GetGrow() *Grow {
+	if x != nil {
+		return x.Grow
+	}
+	return nil
 }
 
 // DataSet describes the records of a map. What grows with them is in blobs,
@@ -4864,7 +4873,12 @@ type RecordCounts struct {
 	// Failed by themselves, at their last attempt so far.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	// This job or an earlier one has reported rows or errors of its records.
-	HasRows       bool `protobuf:"varint,5,opt,name=has_rows,json=hasRows,proto3" json:"has_rows,omitempty"`
+	HasRows bool `protobuf:"varint,5,opt,name=has_rows,json=hasRows,proto3" json:"has_rows,omitempty"`
+	// The map has Map.grow and has not ended, so `total` may rise.
+	Growing bool `protobuf:"varint,150,opt,name=growing,proto3" json:"growing,omitempty"`
+	// For users: why a map with Map.grow has no more records, such as a bound
+	// that it has reached. Empty: it has all that its rows have added.
+	GrowthNote    string `protobuf:"bytes,151,opt,name=growth_note,json=growthNote,proto3" json:"growth_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4932,6 +4946,20 @@ func (x *RecordCounts) GetHasRows() bool {
 		return x.HasRows
 	}
 	return false
+}
+
+func (x *RecordCounts) GetGrowing() bool {
+	if x != nil {
+		return x.Growing
+	}
+	return false
+}
+
+func (x *RecordCounts) GetGrowthNote() string {
+	if x != nil {
+		return x.GrowthNote
+	}
+	return ""
 }
 
 // Money is the cost of a job, in the currency of the operators' prices. A task
@@ -5754,7 +5782,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xe4\x0e\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xe4\x0e\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5948,7 +5976,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xbe\x03\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xea\x03\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -5963,7 +5991,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bencoding\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\x12%\n" +
 	"\vserve_lines\x18\v \x01(\bB\x04\x80\xd3\x18\aR\n" +
-	"serveLines\"\x86\x04\n" +
+	"serveLines\x12*\n" +
+	"\x04grow\x18\x96\x01 \x01(\v2\x0f.volley.v1.GrowB\x04\x80\xd3\x18\bR\x04grow\"\x86\x04\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -6130,13 +6159,16 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"terminated\x18% \x01(\bR\n" +
 	"terminated\x12)\n" +
-	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\"\x83\x01\n" +
+	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x16\n" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x12\x19\n" +
-	"\bhas_rows\x18\x05 \x01(\bR\ahasRows\"V\n" +
+	"\bhas_rows\x18\x05 \x01(\bR\ahasRows\x12\x19\n" +
+	"\agrowing\x18\x96\x01 \x01(\bR\agrowing\x12 \n" +
+	"\vgrowth_note\x18\x97\x01 \x01(\tR\n" +
+	"growthNote\"V\n" +
 	"\x05Money\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x01R\x05total\x12\x1a\n" +
 	"\brepeated\x18\x02 \x01(\x01R\brepeated\x12\x1b\n" +
@@ -6377,8 +6409,9 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Container)(nil),        // 64: volley.v1.Container
 	(*Tag)(nil),              // 65: volley.v1.Tag
 	(*Provenance)(nil),       // 66: volley.v1.Provenance
-	(*ImageWait)(nil),        // 67: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 68: volley.v1.OutputFile
+	(*Grow)(nil),             // 67: volley.v1.Grow
+	(*ImageWait)(nil),        // 68: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 69: volley.v1.OutputFile
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6434,38 +6467,39 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	37, // 50: volley.v1.Map.shard:type_name -> volley.v1.Shard
 	34, // 51: volley.v1.Map.data:type_name -> volley.v1.DataSet
 	6,  // 52: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	35, // 53: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	35, // 54: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	36, // 55: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	39, // 56: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	42, // 57: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 58: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 59: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	45, // 60: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 61: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 62: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 63: volley.v1.Job.state:type_name -> volley.v1.JobState
-	49, // 64: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	24, // 65: volley.v1.Job.labels:type_name -> volley.v1.Label
-	54, // 66: volley.v1.Job.best:type_name -> volley.v1.Best
-	46, // 67: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	53, // 68: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	52, // 69: volley.v1.Job.cost:type_name -> volley.v1.Money
-	51, // 70: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	67, // 71: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	65, // 72: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	56, // 73: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 74: volley.v1.Child.state:type_name -> volley.v1.JobState
-	55, // 75: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	68, // 76: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	59, // 77: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	58, // 78: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 79: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	67, // 53: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	35, // 54: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	35, // 55: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	36, // 56: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	39, // 57: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	42, // 58: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 59: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 60: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	45, // 61: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 62: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 63: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 64: volley.v1.Job.state:type_name -> volley.v1.JobState
+	49, // 65: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	24, // 66: volley.v1.Job.labels:type_name -> volley.v1.Label
+	54, // 67: volley.v1.Job.best:type_name -> volley.v1.Best
+	46, // 68: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	53, // 69: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	52, // 70: volley.v1.Job.cost:type_name -> volley.v1.Money
+	51, // 71: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	68, // 72: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	65, // 73: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	56, // 74: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 75: volley.v1.Child.state:type_name -> volley.v1.JobState
+	55, // 76: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	69, // 77: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	59, // 78: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	58, // 79: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 80: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6475,6 +6509,7 @@ func file_volley_v1_job_proto_init() {
 	}
 	file_volley_v1_companion_proto_init()
 	file_volley_v1_format_proto_init()
+	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_output_proto_init()

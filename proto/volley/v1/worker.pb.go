@@ -3208,7 +3208,9 @@ type Grant struct {
 	// earlier lease with the same `slot`.
 	Slot uint64 `protobuf:"varint,13,opt,name=slot,proto3" json:"slot,omitempty"`
 	// The pool that the lease runs in. Empty: the built-in pool "volley".
-	Pool          string `protobuf:"bytes,14,opt,name=pool,proto3" json:"pool,omitempty"`
+	Pool string `protobuf:"bytes,14,opt,name=pool,proto3" json:"pool,omitempty"`
+	// The records of those of these tasks that rows have added, see Map.grow.
+	AddedRecords  []*AddedRecord `protobuf:"bytes,150,rep,name=added_records,json=addedRecords,proto3" json:"added_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3339,6 +3341,13 @@ func (x *Grant) GetPool() string {
 		return x.Pool
 	}
 	return ""
+}
+
+func (x *Grant) GetAddedRecords() []*AddedRecord {
+	if x != nil {
+		return x.AddedRecords
+	}
+	return nil
 }
 
 // Gang identifies the attempt of a multi-node job that a lease belongs to.
@@ -3812,7 +3821,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\"\xb4\x06\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\"\xb4\x06\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4086,7 +4095,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xa4\x03\n" +
+	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xe2\x03\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -4103,7 +4112,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x05saved\x18\v \x03(\x04R\x05saved\x12:\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportR\vdoneRecords\x12\x12\n" +
 	"\x04slot\x18\r \x01(\x04R\x04slot\x12\x12\n" +
-	"\x04pool\x18\x0e \x01(\tR\x04pool\"6\n" +
+	"\x04pool\x18\x0e \x01(\tR\x04pool\x12<\n" +
+	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordR\faddedRecords\"6\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
 	"\anumbers\x18\x02 \x03(\rR\anumbers\"_\n" +
@@ -4234,8 +4244,9 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*ImagePull)(nil),        // 47: volley.v1.ImagePull
 	(*EnvVar)(nil),           // 48: volley.v1.EnvVar
 	(*JobSpec)(nil),          // 49: volley.v1.JobSpec
-	(LogStream)(0),           // 50: volley.v1.LogStream
-	(*LogQuery)(nil),         // 51: volley.v1.LogQuery
+	(*AddedRecord)(nil),      // 50: volley.v1.AddedRecord
+	(LogStream)(0),           // 51: volley.v1.LogStream
+	(*LogQuery)(nil),         // 52: volley.v1.LogQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	13, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4286,21 +4297,22 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	48, // 45: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
 	34, // 46: volley.v1.Grant.gang:type_name -> volley.v1.Gang
 	17, // 47: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	50, // 48: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	50, // 49: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	51, // 50: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	50, // 51: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 52: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	26, // 53: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	24, // 54: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	18, // 55: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	28, // 56: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	25, // 57: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	55, // [55:58] is the sub-list for method output_type
-	52, // [52:55] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	50, // 48: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	51, // 49: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	51, // 50: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	52, // 51: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	51, // 52: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 53: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	26, // 54: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	24, // 55: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	18, // 56: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	28, // 57: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	25, // 58: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	56, // [56:59] is the sub-list for method output_type
+	53, // [53:56] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4310,6 +4322,7 @@ func file_volley_v1_worker_proto_init() {
 	}
 	file_volley_v1_api_proto_init()
 	file_volley_v1_format_proto_init()
+	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()

@@ -136,6 +136,7 @@ type Entry struct {
 	//	*Entry_AwsRecordPut
 	//	*Entry_AwsRecordDelete
 	//	*Entry_DefinitionsPurge
+	//	*Entry_AddRecords
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -617,6 +618,15 @@ func (x *Entry) GetDefinitionsPurge() uint32 {
 	return 0
 }
 
+func (x *Entry) GetAddRecords() *AddRecords {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AddRecords); ok {
+			return x.AddRecords
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -820,6 +830,10 @@ type Entry_DefinitionsPurge struct {
 	DefinitionsPurge uint32 `protobuf:"varint,75,opt,name=definitions_purge,json=definitionsPurge,proto3,oneof"`
 }
 
+type Entry_AddRecords struct {
+	AddRecords *AddRecords `protobuf:"bytes,150,opt,name=add_records,json=addRecords,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -915,6 +929,8 @@ func (*Entry_AwsRecordPut) isEntry_Op() {}
 func (*Entry_AwsRecordDelete) isEntry_Op() {}
 
 func (*Entry_DefinitionsPurge) isEntry_Op() {}
+
+func (*Entry_AddRecords) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -1129,6 +1145,9 @@ type Submit struct {
 	DoneRecords []*v1.RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
 	// Of a map: how many records earlier jobs have done, in all tasks.
 	ReusedRecords uint64 `protobuf:"varint,13,opt,name=reused_records,json=reusedRecords,proto3" json:"reused_records,omitempty"`
+	// Of a map with Map.grow: the records between those of Map.data and `size`,
+	// except those that `reuse` takes from the added records of earlier jobs.
+	AddedRecords  []*v1.AddedRecord `protobuf:"bytes,150,rep,name=added_records,json=addedRecords,proto3" json:"added_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1273,6 +1292,13 @@ func (x *Submit) GetReusedRecords() uint64 {
 		return x.ReusedRecords
 	}
 	return 0
+}
+
+func (x *Submit) GetAddedRecords() []*v1.AddedRecord {
+	if x != nil {
+		return x.AddedRecords
+	}
+	return nil
 }
 
 type Depend struct {
@@ -3464,6 +3490,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_AwsKey
 	//	*SnapshotFrame_AwsRecord
 	//	*SnapshotFrame_PurgedDefinition
+	//	*SnapshotFrame_AddedRecords
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3722,6 +3749,15 @@ func (x *SnapshotFrame) GetPurgedDefinition() string {
 	return ""
 }
 
+func (x *SnapshotFrame) GetAddedRecords() *SnapshotAddedRecords {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_AddedRecords); ok {
+			return x.AddedRecords
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3831,6 +3867,10 @@ type SnapshotFrame_PurgedDefinition struct {
 	PurgedDefinition string `protobuf:"bytes,75,opt,name=purged_definition,json=purgedDefinition,proto3,oneof"`
 }
 
+type SnapshotFrame_AddedRecords struct {
+	AddedRecords *SnapshotAddedRecords `protobuf:"bytes,150,opt,name=added_records,json=addedRecords,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3878,6 +3918,8 @@ func (*SnapshotFrame_AwsKey) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_AwsRecord) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_PurgedDefinition) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_AddedRecords) isSnapshotFrame_Frame() {}
 
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
@@ -5143,7 +5185,8 @@ type SnapshotRecords struct {
 	HeldRows []byte   `protobuf:"bytes,6,opt,name=held_rows,json=heldRows,proto3" json:"held_rows,omitempty"`
 	// When records of a shard were last reported as done, three numbers for each
 	// by ascending task: the task, its attempt, and Unix milliseconds.
-	LastDone      []uint64 `protobuf:"varint,7,rep,packed,name=last_done,json=lastDone,proto3" json:"last_done,omitempty"`
+	LastDone      []uint64        `protobuf:"varint,7,rep,packed,name=last_done,json=lastDone,proto3" json:"last_done,omitempty"`
+	Growth        *SnapshotGrowth `protobuf:"bytes,150,opt,name=growth,proto3" json:"growth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5223,6 +5266,13 @@ func (x *SnapshotRecords) GetHeldRows() []byte {
 func (x *SnapshotRecords) GetLastDone() []uint64 {
 	if x != nil {
 		return x.LastDone
+	}
+	return nil
+}
+
+func (x *SnapshotRecords) GetGrowth() *SnapshotGrowth {
+	if x != nil {
+		return x.Growth
 	}
 	return nil
 }
@@ -6028,10 +6078,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x82\x18\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xcb\x18\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6092,7 +6142,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vaws_key_put\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\tawsKeyPut\x12B\n" +
 	"\x0eaws_record_put\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\fawsRecordPut\x12H\n" +
 	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDelete\x123\n" +
-	"\x11definitions_purge\x18K \x01(\rB\x04\x80\xd3\x18\aH\x00R\x10definitionsPurgeB\x04\n" +
+	"\x11definitions_purge\x18K \x01(\rB\x04\x80\xd3\x18\aH\x00R\x10definitionsPurge\x12G\n" +
+	"\vadd_records\x18\x96\x01 \x01(\v2\x1d.volley.journal.v1.AddRecordsB\x04\x80\xd3\x18\bH\x00R\n" +
+	"addRecordsB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -6104,7 +6156,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xfd\x04\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xc1\x05\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6123,7 +6175,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0ereuses_details\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12@\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
-	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\"\x95\x01\n" +
+	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\x12B\n" +
+	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordB\x04\x80\xd3\x18\bR\faddedRecords\"\x95\x01\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12-\n" +
@@ -6287,7 +6340,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\x89\v\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xe0\v\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -6315,7 +6368,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aaws_key\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\x06awsKey\x12;\n" +
 	"\n" +
 	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecord\x123\n" +
-	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinitionB\a\n" +
+	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinition\x12U\n" +
+	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecordsB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -6451,7 +6505,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\tB\x04\x80\xd3\x18\aR\x05first\x12$\n" +
 	"\n" +
 	"terminated\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\n" +
-	"terminated\"\x80\x02\n" +
+	"terminated\"\xc2\x02\n" +
 	"\x0fSnapshotRecords\x12'\n" +
 	"\freused_count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\vreusedCount\x12#\n" +
 	"\n" +
@@ -6460,7 +6514,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06failed\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12!\n" +
 	"\trow_blobs\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\browBlobs\x12!\n" +
 	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\x12!\n" +
-	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\"\xe9\x02\n" +
+	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\x12@\n" +
+	"\x06growth\x18\x96\x01 \x01(\v2!.volley.journal.v1.SnapshotGrowthB\x04\x80\xd3\x18\bR\x06growth\"\xe9\x02\n" +
 	"\fSnapshotGang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x14\n" +
@@ -6622,20 +6677,24 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.AwsSettings)(nil),        // 68: volley.v1.AwsSettings
 	(*v1.AwsKey)(nil),             // 69: volley.v1.AwsKey
 	(*v1.AwsRecord)(nil),          // 70: volley.v1.AwsRecord
-	(*v1.JobSpec)(nil),            // 71: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),       // 72: volley.v1.RecordReport
-	(v1.DependencyType)(0),        // 73: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 74: volley.v1.Hello
-	(*v1.Report)(nil),             // 75: volley.v1.Report
-	(*v1.Machine)(nil),            // 76: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 77: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 78: volley.v1.Queue
-	(*v1.Limit)(nil),              // 79: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 80: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 81: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),        // 82: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 83: volley.journal.v1.SnapshotPreemptions
-	(*v1.Device)(nil),             // 84: volley.v1.Device
+	(*AddRecords)(nil),            // 71: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 72: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),       // 73: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 74: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 75: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 76: volley.v1.Hello
+	(*v1.Report)(nil),             // 77: volley.v1.Report
+	(*v1.Machine)(nil),            // 78: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 79: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 80: volley.v1.Queue
+	(*v1.Limit)(nil),              // 81: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 82: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 83: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),        // 84: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 85: volley.journal.v1.SnapshotPreemptions
+	(*SnapshotAddedRecords)(nil),  // 86: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 87: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 88: volley.journal.v1.SnapshotGrowth
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6684,67 +6743,71 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	69,  // 43: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
 	70,  // 44: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
 	70,  // 45: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	71,  // 46: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 47: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 48: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	72,  // 49: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	73,  // 50: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	74,  // 51: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	75,  // 52: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	76,  // 53: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	77,  // 54: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 55: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	78,  // 56: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	79,  // 57: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 58: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 59: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	80,  // 60: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 61: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	81,  // 62: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 63: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 64: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 65: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 66: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 67: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 68: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 69: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 70: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 71: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	82,  // 72: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	59,  // 73: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	60,  // 74: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	61,  // 75: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	62,  // 76: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 77: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	83,  // 78: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	65,  // 79: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	66,  // 80: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	67,  // 81: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	68,  // 82: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	69,  // 83: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	70,  // 84: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	74,  // 85: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 86: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 87: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	84,  // 88: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	78,  // 89: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	79,  // 90: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 91: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 92: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	71,  // 93: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 94: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 95: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	51,  // 96: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 97: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 98: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	53,  // 99: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	55,  // 100: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 101: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	102, // [102:102] is the sub-list for method output_type
-	102, // [102:102] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	71,  // 46: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	72,  // 47: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 48: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 49: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	73,  // 50: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	74,  // 51: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	75,  // 52: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	76,  // 53: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	77,  // 54: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	78,  // 55: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	79,  // 56: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 57: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	80,  // 58: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	81,  // 59: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 60: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 61: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	82,  // 62: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 63: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	83,  // 64: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 65: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 66: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 67: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 68: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 69: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 70: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 71: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 72: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 73: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	84,  // 74: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	59,  // 75: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	60,  // 76: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	61,  // 77: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	62,  // 78: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 79: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	85,  // 80: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	65,  // 81: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	66,  // 82: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	67,  // 83: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	68,  // 84: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	69,  // 85: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	70,  // 86: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	86,  // 87: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	76,  // 88: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 89: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 90: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	87,  // 91: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	80,  // 92: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	81,  // 93: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 94: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 95: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	72,  // 96: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 97: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 98: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	51,  // 99: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 100: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 101: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	88,  // 102: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 103: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	55,  // 104: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 105: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	106, // [106:106] is the sub-list for method output_type
+	106, // [106:106] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6753,6 +6816,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		return
 	}
 	file_volley_journal_v1_access_proto_init()
+	file_volley_journal_v1_grow_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
@@ -6803,6 +6867,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_AwsRecordPut)(nil),
 		(*Entry_AwsRecordDelete)(nil),
 		(*Entry_DefinitionsPurge)(nil),
+		(*Entry_AddRecords)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -6833,6 +6898,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_AwsKey)(nil),
 		(*SnapshotFrame_AwsRecord)(nil),
 		(*SnapshotFrame_PurgedDefinition)(nil),
+		(*SnapshotFrame_AddedRecords)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
