@@ -4513,7 +4513,10 @@ type RunningTask struct {
 	GpuUtilizationMilli *uint32 `protobuf:"varint,14,opt,name=gpu_utilization_milli,json=gpuUtilizationMilli,proto3,oneof" json:"gpu_utilization_milli,omitempty"`
 	GpuMemoryUsedBytes  *int64  `protobuf:"varint,15,opt,name=gpu_memory_used_bytes,json=gpuMemoryUsedBytes,proto3,oneof" json:"gpu_memory_used_bytes,omitempty"`
 	// For a task with checkpoints; not set: not known.
-	Saving        *Saving `protobuf:"bytes,16,opt,name=saving,proto3" json:"saving,omitempty"`
+	Saving *Saving `protobuf:"bytes,16,opt,name=saving,proto3" json:"saving,omitempty"`
+	// A few values of the job's metric, or else of the first that this attempt has
+	// reported. Not set: there are none, or the caller may not read the job.
+	Metric        *MetricSeries `protobuf:"bytes,130,opt,name=metric,proto3" json:"metric,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4656,6 +4659,13 @@ func (x *RunningTask) GetGpuMemoryUsedBytes() int64 {
 func (x *RunningTask) GetSaving() *Saving {
 	if x != nil {
 		return x.Saving
+	}
+	return nil
+}
+
+func (x *RunningTask) GetMetric() *MetricSeries {
+	if x != nil {
+		return x.Metric
 	}
 	return nil
 }
@@ -5528,7 +5538,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -5878,7 +5888,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"[\n" +
 	"\x11ListTasksResponse\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.volley.v1.RunningTaskR\x05tasks\x12\x18\n" +
-	"\arunning\x18\x02 \x01(\x04R\arunning\"\x95\x05\n" +
+	"\arunning\x18\x02 \x01(\x04R\arunning\"\xc7\x05\n" +
 	"\vRunningTask\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x19\n" +
 	"\bjob_name\x18\x02 \x01(\tR\ajobName\x12\x14\n" +
@@ -5898,7 +5908,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11memory_used_bytes\x18\r \x01(\x03H\x01R\x0fmemoryUsedBytes\x88\x01\x01\x127\n" +
 	"\x15gpu_utilization_milli\x18\x0e \x01(\rH\x02R\x13gpuUtilizationMilli\x88\x01\x01\x126\n" +
 	"\x15gpu_memory_used_bytes\x18\x0f \x01(\x03H\x03R\x12gpuMemoryUsedBytes\x88\x01\x01\x12)\n" +
-	"\x06saving\x18\x10 \x01(\v2\x11.volley.v1.SavingR\x06savingB\x11\n" +
+	"\x06saving\x18\x10 \x01(\v2\x11.volley.v1.SavingR\x06saving\x120\n" +
+	"\x06metric\x18\x82\x01 \x01(\v2\x17.volley.v1.MetricSeriesR\x06metricB\x11\n" +
 	"\x0f_cpu_used_milliB\x14\n" +
 	"\x12_memory_used_bytesB\x18\n" +
 	"\x16_gpu_utilization_milliB\x18\n" +
@@ -6148,6 +6159,7 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*Resources)(nil),                // 81: volley.v1.Resources
 	(*ImageSupport)(nil),             // 82: volley.v1.ImageSupport
 	(*Saving)(nil),                   // 83: volley.v1.Saving
+	(*MetricSeries)(nil),             // 84: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	73, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -6213,57 +6225,58 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	59, // 60: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
 	81, // 61: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
 	83, // 62: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 63: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	64, // 64: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	65, // 65: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	46, // 66: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 67: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	14, // 68: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	19, // 69: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	21, // 70: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	23, // 71: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	25, // 72: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	27, // 73: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	29, // 74: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	31, // 75: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	33, // 76: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	40, // 77: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	43, // 78: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	45, // 79: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 80: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	48, // 81: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	53, // 82: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	57, // 83: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	62, // 84: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	66, // 85: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	68, // 86: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	70, // 87: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 88: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	15, // 89: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	20, // 90: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	22, // 91: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	24, // 92: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	26, // 93: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	28, // 94: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	30, // 95: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	32, // 96: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	39, // 97: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	41, // 98: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	44, // 99: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	46, // 100: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 101: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	49, // 102: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	54, // 103: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	58, // 104: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	63, // 105: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	67, // 106: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	69, // 107: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	71, // 108: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	88, // [88:109] is the sub-list for method output_type
-	67, // [67:88] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	84, // 63: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	6,  // 64: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	64, // 65: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	65, // 66: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	46, // 67: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 68: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	14, // 69: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	19, // 70: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	21, // 71: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	23, // 72: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	25, // 73: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	27, // 74: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	29, // 75: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	31, // 76: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	33, // 77: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	40, // 78: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	43, // 79: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	45, // 80: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 81: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	48, // 82: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	53, // 83: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	57, // 84: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	62, // 85: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	66, // 86: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	68, // 87: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	70, // 88: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 89: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	15, // 90: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	20, // 91: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	22, // 92: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	24, // 93: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	26, // 94: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	28, // 95: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	30, // 96: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	32, // 97: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	39, // 98: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	41, // 99: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	44, // 100: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	46, // 101: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 102: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	49, // 103: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	54, // 104: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	58, // 105: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	63, // 106: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	67, // 107: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	69, // 108: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	71, // 109: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	89, // [89:110] is the sub-list for method output_type
+	68, // [68:89] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6273,6 +6286,7 @@ func file_volley_v1_api_proto_init() {
 	}
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
+	file_volley_v1_metric_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}

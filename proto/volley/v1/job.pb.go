@@ -807,7 +807,9 @@ type JobSpec struct {
 	Aws *AwsJob `protobuf:"bytes,40,opt,name=aws,proto3" json:"aws,omitempty"`
 	// Unset: results depend on `inputs` and dependencies alone, and the project is
 	// known by `submit_dir`.
-	Provenance    *Provenance `protobuf:"bytes,60,opt,name=provenance,proto3" json:"provenance,omitempty"`
+	Provenance *Provenance `protobuf:"bytes,60,opt,name=provenance,proto3" json:"provenance,omitempty"`
+	// Needs `metric`, and an array or sweep. Not part of the identity of a point.
+	Stop          *StopRule `protobuf:"bytes,130,opt,name=stop,proto3" json:"stop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1153,6 +1155,13 @@ func (x *JobSpec) GetAws() *AwsJob {
 func (x *JobSpec) GetProvenance() *Provenance {
 	if x != nil {
 		return x.Provenance
+	}
+	return nil
+}
+
+func (x *JobSpec) GetStop() *StopRule {
+	if x != nil {
+		return x.Stop
 	}
 	return nil
 }
@@ -4086,9 +4095,13 @@ func (x *DeferredRecords) GetReadAt() int64 {
 // Metric is what `show` ranks by: a number of this name that the tasks
 // report.
 type Metric struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Goal          Goal                   `protobuf:"varint,2,opt,name=goal,proto3,enum=volley.v1.Goal" json:"goal,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Goal  Goal                   `protobuf:"varint,2,opt,name=goal,proto3,enum=volley.v1.Goal" json:"goal,omitempty"`
+	// A regular expression (RE2) for the lines that tasks print. Its group without
+	// a name is the metric, the group "step" the step, and other named groups are
+	// other metrics. If set, it and `name` are part of the identity of a point.
+	Pattern       string `protobuf:"bytes,130,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4135,6 +4148,13 @@ func (x *Metric) GetGoal() Goal {
 		return x.Goal
 	}
 	return Goal_GOAL_UNSPECIFIED
+}
+
+func (x *Metric) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
 }
 
 // Input is a file that the job names.
@@ -4364,7 +4384,9 @@ type Counts struct {
 	Failed    uint64                 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	// Succeeded without running: reused from an earlier job with the same point
 	// identity. Included in `succeeded`.
-	Skipped       uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Skipped uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Stopped early by JobSpec.stop. Included in `succeeded`.
+	Stopped       uint64 `protobuf:"varint,130,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4451,6 +4473,13 @@ func (x *Counts) GetFailed() uint64 {
 func (x *Counts) GetSkipped() uint64 {
 	if x != nil {
 		return x.Skipped
+	}
+	return 0
+}
+
+func (x *Counts) GetStopped() uint64 {
+	if x != nil {
+		return x.Stopped
 	}
 	return 0
 }
@@ -5480,7 +5509,10 @@ type Child struct {
 	RecordTask *uint64 `protobuf:"varint,14,opt,name=record_task,json=recordTask,proto3,oneof" json:"record_task,omitempty"`
 	// For a task of an array: it was terminated before it had ended, alone or
 	// with its job.
-	Terminated    bool `protobuf:"varint,15,opt,name=terminated,proto3" json:"terminated,omitempty"`
+	Terminated bool `protobuf:"varint,15,opt,name=terminated,proto3" json:"terminated,omitempty"`
+	// Set if JobSpec.stop has ended it. Its state is then SUCCEEDED, and `output` and
+	// `metric` are its last values. It ranks after the tasks that ran to their end.
+	Stopped       *EarlyStop `protobuf:"bytes,130,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5641,6 +5673,13 @@ func (x *Child) GetTerminated() bool {
 	return false
 }
 
+func (x *Child) GetStopped() *EarlyStop {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
 // Saved is a checkpoint of a task, as the coordinator has recorded it.
 type Saved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5782,7 +5821,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xe4\x0e\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\x94\x0f\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5840,7 +5879,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\x12;\n" +
 	"\n" +
 	"provenance\x18< \x01(\v2\x15.volley.v1.ProvenanceB\x04\x80\xd3\x18\bR\n" +
-	"provenance\"f\n" +
+	"provenance\x12.\n" +
+	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\"f\n" +
 	"\x06Origin\x12$\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\n" +
@@ -6074,10 +6114,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vliteral_env\x18\b \x03(\tB\x04\x80\xd3\x18\bR\n" +
 	"literalEnv\x12\x1d\n" +
 	"\aread_at\x18\t \x01(\x03B\x04\x80\xd3\x18\bR\x06readAtB\r\n" +
-	"\v_partitions\"A\n" +
+	"\v_partitions\"b\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\"\xbe\x02\n" +
+	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\x12\x1f\n" +
+	"\apattern\x18\x82\x01 \x01(\tB\x04\x80\xd3\x18\bR\apattern\"\xbe\x02\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -6096,7 +6137,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tstart_dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bstartDir\x12#\n" +
 	"\n" +
 	"uv_project\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\tuvProject\x12)\n" +
-	"\reditable_dirs\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\feditableDirs\"\xe2\x01\n" +
+	"\reditable_dirs\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\feditableDirs\"\xfd\x01\n" +
 	"\x06Counts\x12\x1c\n" +
 	"\tsubmitted\x18\x01 \x01(\x04R\tsubmitted\x12\x18\n" +
 	"\apending\x18\x02 \x01(\x04R\apending\x12\x1a\n" +
@@ -6105,7 +6146,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\x8f\v\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\x8f\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6219,7 +6261,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xb3\x05\n" +
+	"\x12_memory_busy_milli\"\xe4\x05\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -6245,7 +6287,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"recordTask\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"terminated\x18\x0f \x01(\bR\n" +
-	"terminatedB\t\n" +
+	"terminated\x12/\n" +
+	"\astopped\x18\x82\x01 \x01(\v2\x14.volley.v1.EarlyStopR\astoppedB\t\n" +
 	"\a_metricB\x0f\n" +
 	"\r_reused_indexB\x0e\n" +
 	"\f_record_nameB\x0e\n" +
@@ -6409,9 +6452,11 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Container)(nil),        // 64: volley.v1.Container
 	(*Tag)(nil),              // 65: volley.v1.Tag
 	(*Provenance)(nil),       // 66: volley.v1.Provenance
-	(*Grow)(nil),             // 67: volley.v1.Grow
-	(*ImageWait)(nil),        // 68: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 69: volley.v1.OutputFile
+	(*StopRule)(nil),         // 67: volley.v1.StopRule
+	(*Grow)(nil),             // 68: volley.v1.Grow
+	(*ImageWait)(nil),        // 69: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 70: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 71: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6440,66 +6485,68 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	65, // 23: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	13, // 24: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
 	66, // 25: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	24, // 26: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	24, // 27: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 28: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 29: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	24, // 30: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 31: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 32: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	22, // 33: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	26, // 34: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	23, // 35: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	38, // 36: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	26, // 37: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	33, // 38: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 39: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	29, // 40: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	27, // 41: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	28, // 42: volley.v1.Table.cells:type_name -> volley.v1.Value
-	30, // 43: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	31, // 44: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	32, // 45: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	28, // 46: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 47: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 48: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 49: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	37, // 50: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	34, // 51: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 52: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	67, // 53: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	35, // 54: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	35, // 55: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	36, // 56: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	39, // 57: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	42, // 58: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 59: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 60: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	45, // 61: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 62: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 63: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 64: volley.v1.Job.state:type_name -> volley.v1.JobState
-	49, // 65: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	24, // 66: volley.v1.Job.labels:type_name -> volley.v1.Label
-	54, // 67: volley.v1.Job.best:type_name -> volley.v1.Best
-	46, // 68: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	53, // 69: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	52, // 70: volley.v1.Job.cost:type_name -> volley.v1.Money
-	51, // 71: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	68, // 72: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	65, // 73: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	56, // 74: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 75: volley.v1.Child.state:type_name -> volley.v1.JobState
-	55, // 76: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	69, // 77: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	59, // 78: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	58, // 79: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 80: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	67, // 26: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	24, // 27: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	24, // 28: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 29: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 30: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	24, // 31: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 32: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 33: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	22, // 34: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	26, // 35: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	23, // 36: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	38, // 37: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	26, // 38: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	33, // 39: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 40: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	29, // 41: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	27, // 42: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	28, // 43: volley.v1.Table.cells:type_name -> volley.v1.Value
+	30, // 44: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	31, // 45: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	32, // 46: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	28, // 47: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 48: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 49: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 50: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	37, // 51: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	34, // 52: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 53: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	68, // 54: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	35, // 55: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	35, // 56: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	36, // 57: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	39, // 58: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	42, // 59: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 60: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 61: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	45, // 62: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 63: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 64: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 65: volley.v1.Job.state:type_name -> volley.v1.JobState
+	49, // 66: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	24, // 67: volley.v1.Job.labels:type_name -> volley.v1.Label
+	54, // 68: volley.v1.Job.best:type_name -> volley.v1.Best
+	46, // 69: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	53, // 70: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	52, // 71: volley.v1.Job.cost:type_name -> volley.v1.Money
+	51, // 72: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	69, // 73: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	65, // 74: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	56, // 75: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 76: volley.v1.Child.state:type_name -> volley.v1.JobState
+	55, // 77: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	70, // 78: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	59, // 79: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	58, // 80: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	71, // 81: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 82: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	83, // [83:83] is the sub-list for method output_type
+	83, // [83:83] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6512,6 +6559,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_metric_proto_init()
 	file_volley_v1_output_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_tag_proto_init()

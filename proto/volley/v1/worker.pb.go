@@ -210,7 +210,10 @@ type ConnectRequest struct {
 	LeftJobs *JobList `protobuf:"bytes,19,opt,name=left_jobs,json=leftJobs,proto3" json:"left_jobs,omitempty"`
 	// Replaces what the coordinator knows of this node's images. Not journaled;
 	// sent after a Hello, when it changes, and once a second during a pull.
-	Images        *NodeImages `protobuf:"bytes,20,opt,name=images,proto3" json:"images,omitempty"`
+	Images *NodeImages `protobuf:"bytes,20,opt,name=images,proto3" json:"images,omitempty"`
+	// New values of running tasks: once a second, and at once at a rung. Not
+	// journaled; the first of each task after a Hello is whole.
+	LiveHistories []*HistoryUpdate `protobuf:"bytes,130,rep,name=live_histories,json=liveHistories,proto3" json:"live_histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +377,13 @@ func (x *ConnectRequest) GetLeftJobs() *JobList {
 func (x *ConnectRequest) GetImages() *NodeImages {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetLiveHistories() []*HistoryUpdate {
+	if x != nil {
+		return x.LiveHistories
 	}
 	return nil
 }
@@ -1706,7 +1716,10 @@ type LeaseReport struct {
 	// not count as work. Empty: 0 for all.
 	PreemptedAgoMs []uint64 `protobuf:"varint,30,rep,packed,name=preempted_ago_ms,json=preemptedAgoMs,proto3" json:"preempted_ago_ms,omitempty"`
 	// What became of single records of a map. Applied before `finished`.
-	Records       []*RecordReport `protobuf:"bytes,31,rep,name=records,proto3" json:"records,omitempty"`
+	Records []*RecordReport `protobuf:"bytes,31,rep,name=records,proto3" json:"records,omitempty"`
+	// Histories of tasks that have saved a checkpoint or ended. Applied before
+	// `finished` and `preempted`.
+	Histories     []*HistoryUpdate `protobuf:"bytes,130,rep,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1954,6 +1967,13 @@ func (x *LeaseReport) GetPreemptedAgoMs() []uint64 {
 func (x *LeaseReport) GetRecords() []*RecordReport {
 	if x != nil {
 		return x.Records
+	}
+	return nil
+}
+
+func (x *LeaseReport) GetHistories() []*HistoryUpdate {
+	if x != nil {
+		return x.Histories
 	}
 	return nil
 }
@@ -3821,7 +3841,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\"\xb4\x06\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\"\xf6\x06\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -3844,7 +3864,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\amachine\x18\x11 \x01(\v2\x12.volley.v1.MachineR\amachine\x12+\n" +
 	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
 	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
-	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\"\x1d\n" +
+	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
+	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -3959,7 +3980,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xc8\a\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\x87\b\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -3996,7 +4017,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"saved_here\x18\x1c \x01(\bR\tsavedHere\x12\"\n" +
 	"\rsaved_took_ms\x18\x1d \x03(\rR\vsavedTookMs\x12.\n" +
 	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
-	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\"\x98\x01\n" +
+	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\x12=\n" +
+	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
@@ -4236,17 +4258,18 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*PermitRequest)(nil),    // 39: volley.v1.PermitRequest
 	(*DiskShortage)(nil),     // 40: volley.v1.DiskShortage
 	(*NodeImages)(nil),       // 41: volley.v1.NodeImages
-	(*Resources)(nil),        // 42: volley.v1.Resources
-	(*Label)(nil),            // 43: volley.v1.Label
-	(*ImageSupport)(nil),     // 44: volley.v1.ImageSupport
-	(*PermitResponse)(nil),   // 45: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 46: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 47: volley.v1.ImagePull
-	(*EnvVar)(nil),           // 48: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 49: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 50: volley.v1.AddedRecord
-	(LogStream)(0),           // 51: volley.v1.LogStream
-	(*LogQuery)(nil),         // 52: volley.v1.LogQuery
+	(*HistoryUpdate)(nil),    // 42: volley.v1.HistoryUpdate
+	(*Resources)(nil),        // 43: volley.v1.Resources
+	(*Label)(nil),            // 44: volley.v1.Label
+	(*ImageSupport)(nil),     // 45: volley.v1.ImageSupport
+	(*PermitResponse)(nil),   // 46: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 47: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 48: volley.v1.ImagePull
+	(*EnvVar)(nil),           // 49: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 50: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 51: volley.v1.AddedRecord
+	(LogStream)(0),           // 52: volley.v1.LogStream
+	(*LogQuery)(nil),         // 53: volley.v1.LogQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	13, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4262,57 +4285,59 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	40, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
 	41, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	0,  // 13: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 14: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	9,  // 15: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	11, // 16: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	22, // 17: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	42, // 18: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	43, // 19: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	14, // 20: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	6,  // 21: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 22: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	44, // 23: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	16, // 24: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	17, // 25: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	31, // 26: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	32, // 27: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	33, // 28: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	35, // 29: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	36, // 30: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	30, // 31: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	22, // 32: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	20, // 33: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	45, // 34: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	19, // 35: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 36: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	46, // 37: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	47, // 38: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	21, // 39: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	23, // 40: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	27, // 41: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	48, // 42: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	29, // 43: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	49, // 44: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	48, // 45: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	34, // 46: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	17, // 47: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	50, // 48: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	51, // 49: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	51, // 50: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	52, // 51: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	51, // 52: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 53: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	26, // 54: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	24, // 55: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	18, // 56: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	28, // 57: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	25, // 58: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	56, // [56:59] is the sub-list for method output_type
-	53, // [53:56] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	42, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	0,  // 14: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 15: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	9,  // 16: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	11, // 17: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	22, // 18: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	43, // 19: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	44, // 20: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	14, // 21: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	6,  // 22: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	4,  // 23: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	45, // 24: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	16, // 25: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	17, // 26: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	42, // 27: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	31, // 28: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	32, // 29: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	33, // 30: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	35, // 31: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	36, // 32: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	30, // 33: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	22, // 34: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	20, // 35: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	46, // 36: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	19, // 37: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 38: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	47, // 39: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	48, // 40: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	21, // 41: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	23, // 42: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	27, // 43: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	49, // 44: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	29, // 45: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	50, // 46: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	49, // 47: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	34, // 48: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	17, // 49: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	51, // 50: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	52, // 51: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	52, // 52: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	53, // 53: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	52, // 54: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 55: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	26, // 56: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	24, // 57: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	18, // 58: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	28, // 59: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	25, // 60: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	58, // [58:61] is the sub-list for method output_type
+	55, // [55:58] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4326,6 +4351,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_metric_proto_init()
 	file_volley_v1_worker_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -109,6 +109,7 @@ type Entry struct {
 	//	*Entry_GangGrant
 	//	*Entry_GangRelease
 	//	*Entry_Preempt
+	//	*Entry_StopEarly
 	//	*Entry_QueuePut
 	//	*Entry_QueueDelete
 	//	*Entry_LimitPut
@@ -370,6 +371,15 @@ func (x *Entry) GetPreempt() *Preempt {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Preempt); ok {
 			return x.Preempt
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetStopEarly() *StopEarly {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_StopEarly); ok {
+			return x.StopEarly
 		}
 	}
 	return nil
@@ -715,6 +725,10 @@ type Entry_Preempt struct {
 	Preempt *Preempt `protobuf:"bytes,28,opt,name=preempt,proto3,oneof"`
 }
 
+type Entry_StopEarly struct {
+	StopEarly *StopEarly `protobuf:"bytes,130,opt,name=stop_early,json=stopEarly,proto3,oneof"`
+}
+
 type Entry_QueuePut struct {
 	QueuePut *QueuePut `protobuf:"bytes,30,opt,name=queue_put,json=queuePut,proto3,oneof"`
 }
@@ -875,6 +889,8 @@ func (*Entry_GangGrant) isEntry_Op() {}
 func (*Entry_GangRelease) isEntry_Op() {}
 
 func (*Entry_Preempt) isEntry_Op() {}
+
+func (*Entry_StopEarly) isEntry_Op() {}
 
 func (*Entry_QueuePut) isEntry_Op() {}
 
@@ -5566,8 +5582,10 @@ type SnapshotChunk struct {
 	Saved []uint64 `protobuf:"varint,9,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	// Outputs that are in blobs, ascending by position, four numbers each:
 	// position, index into stored_in, offset, and length in bytes.
-	Stored        []uint64 `protobuf:"varint,10,rep,packed,name=stored,proto3" json:"stored,omitempty"`
-	StoredIn      [][]byte `protobuf:"bytes,11,rep,name=stored_in,json=storedIn,proto3" json:"stored_in,omitempty"`
+	Stored   []uint64 `protobuf:"varint,10,rep,packed,name=stored,proto3" json:"stored,omitempty"`
+	StoredIn [][]byte `protobuf:"bytes,11,rep,name=stored_in,json=storedIn,proto3" json:"stored_in,omitempty"`
+	// Ascending by position.
+	TaskMetrics   []*SnapshotTaskMetrics `protobuf:"bytes,130,rep,name=task_metrics,json=taskMetrics,proto3" json:"task_metrics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5675,6 +5693,13 @@ func (x *SnapshotChunk) GetStored() []uint64 {
 func (x *SnapshotChunk) GetStoredIn() [][]byte {
 	if x != nil {
 		return x.StoredIn
+	}
+	return nil
+}
+
+func (x *SnapshotChunk) GetTaskMetrics() []*SnapshotTaskMetrics {
+	if x != nil {
+		return x.TaskMetrics
 	}
 	return nil
 }
@@ -6078,10 +6103,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xcb\x18\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x91\x19\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6111,7 +6136,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"gang_grant\x18\x1a \x01(\v2\x1c.volley.journal.v1.GangGrantH\x00R\tgangGrant\x12C\n" +
 	"\fgang_release\x18\x1b \x01(\v2\x1e.volley.journal.v1.GangReleaseH\x00R\vgangRelease\x126\n" +
-	"\apreempt\x18\x1c \x01(\v2\x1a.volley.journal.v1.PreemptH\x00R\apreempt\x12:\n" +
+	"\apreempt\x18\x1c \x01(\v2\x1a.volley.journal.v1.PreemptH\x00R\apreempt\x12D\n" +
+	"\n" +
+	"stop_early\x18\x82\x01 \x01(\v2\x1c.volley.journal.v1.StopEarlyB\x04\x80\xd3\x18\bH\x00R\tstopEarly\x12:\n" +
 	"\tqueue_put\x18\x1e \x01(\v2\x1b.volley.journal.v1.QueuePutH\x00R\bqueuePut\x12C\n" +
 	"\fqueue_delete\x18\x1f \x01(\v2\x1e.volley.journal.v1.QueueDeleteH\x00R\vqueueDelete\x12:\n" +
 	"\tlimit_put\x18  \x01(\v2\x1b.volley.journal.v1.LimitPutH\x00R\blimitPut\x12C\n" +
@@ -6544,7 +6571,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03oom\x18\a \x01(\rR\x03oom\x12\x1e\n" +
 	"\n" +
 	"unmeasured\x18\b \x01(\x04R\n" +
-	"unmeasured\"\xe6\x02\n" +
+	"unmeasured\"\xb8\x03\n" +
 	"\rSnapshotChunk\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\fR\arecords\x12<\n" +
@@ -6558,7 +6585,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05saved\x18\t \x03(\x04R\x05saved\x12\x1c\n" +
 	"\x06stored\x18\n" +
 	" \x03(\x04B\x04\x80\xd3\x18\aR\x06stored\x12!\n" +
-	"\tstored_in\x18\v \x03(\fB\x04\x80\xd3\x18\aR\bstoredIn\"G\n" +
+	"\tstored_in\x18\v \x03(\fB\x04\x80\xd3\x18\aR\bstoredIn\x12P\n" +
+	"\ftask_metrics\x18\x82\x01 \x03(\v2&.volley.journal.v1.SnapshotTaskMetricsB\x04\x80\xd3\x18\bR\vtaskMetrics\"G\n" +
 	"\x0fSnapshotHistory\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\fR\arecords\"\xcf\x03\n" +
@@ -6664,37 +6692,39 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotHalt)(nil),          // 55: volley.journal.v1.SnapshotHalt
 	(*SnapshotEnd)(nil),           // 56: volley.journal.v1.SnapshotEnd
 	(*ImageDelete)(nil),           // 57: volley.journal.v1.ImageDelete
-	(*Access)(nil),                // 58: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 59: volley.v1.Image
-	(*v1.Share)(nil),              // 60: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 61: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 62: volley.v1.Quota
-	(*v1.Subject)(nil),            // 63: volley.v1.Subject
-	(*KeepRoom)(nil),              // 64: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 65: volley.v1.Definition
-	(*v1.Pool)(nil),               // 66: volley.v1.Pool
-	(*v1.ChangeTagsRequest)(nil),  // 67: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 68: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 69: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 70: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 71: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 72: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),       // 73: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 74: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 75: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 76: volley.v1.Hello
-	(*v1.Report)(nil),             // 77: volley.v1.Report
-	(*v1.Machine)(nil),            // 78: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 79: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 80: volley.v1.Queue
-	(*v1.Limit)(nil),              // 81: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 82: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 83: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),        // 84: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 85: volley.journal.v1.SnapshotPreemptions
-	(*SnapshotAddedRecords)(nil),  // 86: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 87: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 88: volley.journal.v1.SnapshotGrowth
+	(*StopEarly)(nil),             // 58: volley.journal.v1.StopEarly
+	(*Access)(nil),                // 59: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 60: volley.v1.Image
+	(*v1.Share)(nil),              // 61: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 62: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 63: volley.v1.Quota
+	(*v1.Subject)(nil),            // 64: volley.v1.Subject
+	(*KeepRoom)(nil),              // 65: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 66: volley.v1.Definition
+	(*v1.Pool)(nil),               // 67: volley.v1.Pool
+	(*v1.ChangeTagsRequest)(nil),  // 68: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 69: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 70: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 71: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 72: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 73: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),       // 74: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 75: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 76: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 77: volley.v1.Hello
+	(*v1.Report)(nil),             // 78: volley.v1.Report
+	(*v1.Machine)(nil),            // 79: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 80: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 81: volley.v1.Queue
+	(*v1.Limit)(nil),              // 82: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 83: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 84: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),        // 85: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 86: volley.journal.v1.SnapshotPreemptions
+	(*SnapshotAddedRecords)(nil),  // 87: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 88: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 89: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 90: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6719,95 +6749,97 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	23,  // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	25,  // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	26,  // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	27,  // 22: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28,  // 23: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29,  // 24: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30,  // 25: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31,  // 26: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	35,  // 27: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	15,  // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	58,  // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	59,  // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	57,  // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	60,  // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	61,  // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	62,  // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	63,  // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	64,  // 38: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	65,  // 39: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	66,  // 40: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	67,  // 41: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	68,  // 42: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	69,  // 43: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	70,  // 44: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	70,  // 45: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	71,  // 46: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	72,  // 47: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 48: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 49: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	73,  // 50: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	74,  // 51: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	75,  // 52: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	76,  // 53: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	77,  // 54: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	78,  // 55: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	79,  // 56: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 57: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	80,  // 58: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	81,  // 59: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 60: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 61: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	82,  // 62: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 63: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	83,  // 64: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 65: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 66: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 67: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 68: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 69: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 70: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 71: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 72: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 73: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	84,  // 74: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	59,  // 75: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	60,  // 76: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	61,  // 77: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	62,  // 78: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 79: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	85,  // 80: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	65,  // 81: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	66,  // 82: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	67,  // 83: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	68,  // 84: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	69,  // 85: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	70,  // 86: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	86,  // 87: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	76,  // 88: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 89: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 90: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	87,  // 91: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	80,  // 92: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	81,  // 93: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 94: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 95: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	72,  // 96: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 97: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 98: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	51,  // 99: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 100: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 101: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	88,  // 102: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 103: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	55,  // 104: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 105: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	106, // [106:106] is the sub-list for method output_type
-	106, // [106:106] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	58,  // 22: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	27,  // 23: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28,  // 24: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29,  // 25: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30,  // 26: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31,  // 27: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	35,  // 28: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	15,  // 29: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 30: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 31: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	59,  // 32: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	60,  // 33: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	57,  // 34: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	61,  // 35: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	62,  // 36: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	63,  // 37: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	64,  // 38: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	65,  // 39: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	66,  // 40: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	67,  // 41: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	68,  // 42: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	69,  // 43: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	70,  // 44: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	71,  // 45: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	71,  // 46: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	72,  // 47: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	73,  // 48: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 49: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 50: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	74,  // 51: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	75,  // 52: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	76,  // 53: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	77,  // 54: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	78,  // 55: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	79,  // 56: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	80,  // 57: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 58: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	81,  // 59: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	82,  // 60: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 61: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 62: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	83,  // 63: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 64: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	84,  // 65: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 66: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 67: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 68: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 69: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 70: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 71: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 72: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 73: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 74: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	85,  // 75: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	60,  // 76: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	61,  // 77: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	62,  // 78: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	63,  // 79: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 80: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	86,  // 81: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	66,  // 82: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	67,  // 83: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	68,  // 84: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	69,  // 85: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	70,  // 86: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	71,  // 87: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	87,  // 88: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	77,  // 89: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 90: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 91: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	88,  // 92: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	81,  // 93: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	82,  // 94: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 95: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 96: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	73,  // 97: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 98: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 99: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	51,  // 100: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 101: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 102: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	89,  // 103: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 104: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	90,  // 105: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	55,  // 106: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 107: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	108, // [108:108] is the sub-list for method output_type
+	108, // [108:108] is the sub-list for method input_type
+	108, // [108:108] is the sub-list for extension type_name
+	108, // [108:108] is the sub-list for extension extendee
+	0,   // [0:108] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6817,6 +6849,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	}
 	file_volley_journal_v1_access_proto_init()
 	file_volley_journal_v1_grow_proto_init()
+	file_volley_journal_v1_metric_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
@@ -6840,6 +6873,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_GangGrant)(nil),
 		(*Entry_GangRelease)(nil),
 		(*Entry_Preempt)(nil),
+		(*Entry_StopEarly)(nil),
 		(*Entry_QueuePut)(nil),
 		(*Entry_QueueDelete)(nil),
 		(*Entry_LimitPut)(nil),

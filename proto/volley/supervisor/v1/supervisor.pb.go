@@ -1488,8 +1488,10 @@ type TaskResult struct {
 	GpuDramMilli        uint32 `protobuf:"varint,11,opt,name=gpu_dram_milli,json=gpuDramMilli" json:"gpu_dram_milli,omitempty"`
 	GpuTensorMilli      uint32 `protobuf:"varint,12,opt,name=gpu_tensor_milli,json=gpuTensorMilli" json:"gpu_tensor_milli,omitempty"`
 	GpuFlags            uint32 `protobuf:"varint,13,opt,name=gpu_flags,json=gpuFlags" json:"gpu_flags,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// An encoded volley.v1.MetricHistory.
+	History       []byte `protobuf:"bytes,130,opt,name=history" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskResult) Reset() {
@@ -1611,6 +1613,13 @@ func (x *TaskResult) GetGpuFlags() uint32 {
 		return x.GpuFlags
 	}
 	return 0
+}
+
+func (x *TaskResult) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
 }
 
 var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
@@ -1758,7 +1767,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\rpermit_ttl_ns\x18\x16 \x01(\x03R\vpermitTtlNs\x12'\n" +
 	"\x0fpermits_renewed\x18\x17 \x01(\x03R\x0epermitsRenewed\x12\x1f\n" +
 	"\vencoded_job\x18\x18 \x01(\fR\n" +
-	"encodedJob\"\xbb\x03\n" +
+	"encodedJob\"\xd6\x03\n" +
 	"\n" +
 	"TaskResult\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
@@ -1777,7 +1786,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"gpuSmMilli\x12$\n" +
 	"\x0egpu_dram_milli\x18\v \x01(\rR\fgpuDramMilli\x12(\n" +
 	"\x10gpu_tensor_milli\x18\f \x01(\rR\x0egpuTensorMilli\x12\x1b\n" +
-	"\tgpu_flags\x18\r \x01(\rR\bgpuFlagsBOZFgithub.com/volley-batch/volley/proto/volley/supervisor/v1;supervisorv1\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
+	"\tgpu_flags\x18\r \x01(\rR\bgpuFlags\x12\x19\n" +
+	"\ahistory\x18\x82\x01 \x01(\fR\ahistoryBOZFgithub.com/volley-batch/volley/proto/volley/supervisor/v1;supervisorv1\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
 
 var (
 	file_volley_supervisor_v1_supervisor_proto_rawDescOnce sync.Once
