@@ -25,6 +25,9 @@ func (c *compiler) fail(n ast.Node, format string, args ...any) error {
 
 func (c *compiler) compile(n ast.Node) (evalFunc, kindSet, error) {
 	c.nodes++
+	if c.isNilLiteral(n) {
+		return nil, 0, c.fail(n, "%s can only be compared with == and !=", n)
+	}
 	if name := dottedName(n); name != "" {
 		return c.compileName(n, name)
 	}
@@ -40,8 +43,6 @@ func (c *compiler) compile(n ast.Node) (evalFunc, kindSet, error) {
 		return constant(StringValue(n.Value))
 	case *ast.BoolNode:
 		return constant(BoolValue(n.Value))
-	case *ast.NilNode:
-		return nil, 0, c.fail(n, "nil can only be compared with == and !=")
 	case *ast.ArrayNode:
 		return nil, 0, c.fail(n, "a list is only allowed after in")
 	case *ast.UnaryNode:
@@ -184,7 +185,7 @@ func (c *compiler) compileBinary(n *ast.BinaryNode) (evalFunc, kindSet, error) {
 		return func(env []Value) Value { return arithmetic(op, l(env), r(env)) }, kindNumber, both(kindNumber)
 	case "??":
 		return func(env []Value) Value {
-			if v := l(env); v.Present() {
+			if v := l(env); !v.isNil() {
 				return v
 			}
 			return r(env)
@@ -201,11 +202,18 @@ func (c *compiler) noteEquality(name, literal ast.Node) {
 	}
 }
 
+// isNilLiteral reports whether n is nil, or null unless a parameter has that name.
+func (c *compiler) isNilLiteral(n ast.Node) bool {
+	_, isNil := n.(*ast.NilNode)
+	_, isParam := c.scope.index["null"]
+	return isNil || !isParam && dottedName(n) == "null"
+}
+
 // compileNilCheck compiles `x == nil` and `x != nil`.
 func (c *compiler) compileNilCheck(n *ast.BinaryNode) (f evalFunc, ok bool, err error) {
 	side := n.Left
-	if _, isNil := n.Right.(*ast.NilNode); !isNil {
-		if _, isNil := n.Left.(*ast.NilNode); !isNil {
+	if !c.isNilLiteral(n.Right) {
+		if !c.isNilLiteral(n.Left) {
 			return nil, false, nil
 		}
 		side = n.Right
@@ -215,7 +223,7 @@ func (c *compiler) compileNilCheck(n *ast.BinaryNode) (f evalFunc, ok bool, err 
 		return nil, false, err
 	}
 	want := n.Operator == "!="
-	return func(env []Value) Value { return BoolValue(x(env).Present() == want) }, true, nil
+	return func(env []Value) Value { return BoolValue(x(env).isNil() != want) }, true, nil
 }
 
 // compileIn compiles `x in [a, b]`.

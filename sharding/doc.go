@@ -54,7 +54,8 @@
 // shell line puts each value where it stands as data, in any of the shells that
 // /bin/sh may be: no value runs anything, ends a quote or a here-document, or
 // arrives changed. Where that cannot be had, ParseShellTemplate refuses the
-// place, or Append the value.
+// place, or Append the value. `{name!:words}`, `{name!:argparse}` and
+// `{name!:hydra}` are any number of words, for one parameter or for AllParams.
 //
 // Parameters and the columns of a table may have any names. Templates and
 // variables know them by their aliases (ColumnAliases), which package jobfile puts into the braces;
@@ -69,5 +70,5 @@
 // literals. The types are checked before anything runs. A comparison that
 // depends on a parameter which the point does not have is unknown, and so is
 // its negation; an expression that ends unknown counts as false. `x == nil`
-// and `x ?? 0` ask for absence explicitly. / divides as floats do.
+// and `x ?? 0` ask for absence or null; other values are unequal to null. / divides as floats do.
 package sharding

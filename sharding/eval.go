@@ -42,7 +42,7 @@ func equal(a, b Value, negate bool) Value {
 	if !a.Present() || !b.Present() {
 		return Value{}
 	}
-	same := false
+	same := a.IsNull() && b.IsNull()
 	switch {
 	case a.isNumber() && b.isNumber():
 		c, ok := compareNumbers(a, b)

@@ -22,6 +22,8 @@ import (
 // It is applied to the text of a value, because the cells of a CSV file have no types: what
 // looks like a number is one. Unlike Python it takes 2.0 for an integer, and without a type and
 // a precision it keeps the digits as they are written. Width and precision are below 1000.
+//
+// The formats words, argparse and hydra make any number of words of a value: see Template.AppendWords.
 type Format struct {
 	spec                            string
 	fill, align, sign, grouping     string
@@ -52,6 +54,9 @@ func ParseFormat(spec string) (f Format, ok bool) {
 	if spec == "" || len(spec) > maxFormatBytes {
 		return f, false
 	}
+	if wordFormats[spec] != nil {
+		return Format{spec: spec, precision: -1}, true
+	}
 	m := formatSyntax().FindStringSubmatch(spec)
 	if m == nil {
 		return f, false
@@ -78,6 +83,27 @@ func ParseFormat(spec string) (f Format, ok bool) {
 	return f, true
 }
 
+// MakesWords reports whether f, which may be nil, makes any number of words of a value.
+func (f *Format) MakesWords() bool { return f != nil && wordFormats[f.spec] != nil }
+
+// AppendWords appends the words for a parameter of a point, or for AllParams. It needs MakesWords. A
+// parameter that the point lacks has none.
+func (f *Format) AppendWords(words []string, p Point, name string) (_ []string, err error) {
+	if p.names == nil {
+		return words, nil
+	}
+	named, isParam := p.names.index[name]
+	for i, v := range p.values {
+		if isMeant := isParam && i == named || !isParam && name == AllParams; !isMeant || !v.Present() {
+			continue
+		}
+		if words, err = wordFormats[f.spec](words, p.names.written(i), v); err != nil {
+			return nil, fmt.Errorf("the value %s of %s %w", clipText(v.String()), p.names.written(i), err)
+		}
+	}
+	return words, nil
+}
+
 func (f *Format) hasVerb(verbs string) bool { return strings.IndexByte(verbs, f.verb) >= 0 }
 
 func (f *Format) needsNumber() bool {
@@ -85,11 +111,13 @@ func (f *Format) needsNumber() bool {
 }
 
 // Apply formats the text of a value. An empty one, such as that of a parameter which a point
-// lacks, stays empty where a number is needed. The error names the value and the format.
+// lacks, stays empty where a number is needed, and null stays null. The error names the value and the format.
 func (f *Format) Apply(text string) (string, error) {
 	number := strings.TrimSpace(text)
 	var err error
 	switch {
+	case f.MakesWords():
+		return text, nil
 	case f.verb != 's' && numberSyntax().MatchString(number):
 		var out string
 		if out, err = f.formatNumber(number); err == nil {
@@ -100,8 +128,8 @@ func (f *Format) Apply(text string) (string, error) {
 			text = string(runes[:f.precision])
 		}
 		return f.pad("", text, cmp.Or(f.align, "<")), nil
-	case number == "":
-		return "", nil
+	case number == "", number == "null":
+		return number, nil
 	default:
 		err = errors.New("it is not a number")
 	}

@@ -16,6 +16,9 @@ const (
 )
 
 func kindSetOf(v Value) kindSet {
+	if v.IsNull() {
+		return 0
+	}
 	if v.inText {
 		return kindString | kindSetOf(Value{kind: v.kind})
 	}

@@ -17,6 +17,9 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 	if spec.GetSpace().GetMap().GetServe() {
 		return &volleyv1.PlaceUse{} // a warm program works for many tasks, and has no place
 	}
+	if IsMultiNodeSweep(spec) {
+		return &volleyv1.PlaceUse{} // index and size are those of the ranks
+	}
 	use := &volleyv1.PlaceUse{
 		Index: spec.GetPlaceUse().GetIndex(), Size: spec.GetPlaceUse().GetSize(), First: spec.GetPlaceUse().GetFirst(),
 	}

@@ -182,9 +182,14 @@ func HasFormats(spec *volleyv1.JobSpec) bool {
 	return false
 }
 
+func hasWrittenNameOrNull(p *volleyv1.Param) bool {
+	isNull := func(v *volleyv1.Value) bool { return v.GetJson() && v.GetStringValue() == "null" }
+	return p.GetWrittenName() != "" || slices.ContainsFunc(p.GetChoices().GetValues(), isNull)
+}
+
 // NeedsWrittenValues reports whether a worker without Hello.knows_written_values would give the
 // tasks of a job other arguments or variables.
 func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
-		slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" })
+		spec.GetSweepPoint() != nil || IsMultiNodeSweep(spec) || slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenNameOrNull)
 }

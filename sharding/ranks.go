@@ -74,3 +74,17 @@ func RankResources(spec *volleyv1.JobSpec, node uint32) *volleyv1.Resources {
 	}
 	return spec.GetResources()
 }
+
+// MaxMultiNodePoints is the largest number of points of a sweep of multi-node jobs: the coordinator
+// keeps a job for each.
+const MaxMultiNodePoints = 10_000
+
+// IsMultiNodeSweep reports whether each task of a job is a multi-node job, see volleyv1.SweepPoint.
+func IsMultiNodeSweep(spec *volleyv1.JobSpec) bool {
+	return spec.GetMultiNode() != nil && spec.GetSpace().GetSweep() != nil
+}
+
+// TasksAreRanks reports whether a job is one multi-node job.
+func TasksAreRanks(spec *volleyv1.JobSpec) bool {
+	return spec.GetMultiNode() != nil && !IsMultiNodeSweep(spec)
+}

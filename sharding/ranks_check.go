@@ -15,9 +15,9 @@ func CheckRanks(spec *volleyv1.JobSpec) error {
 	m := spec.GetMultiNode()
 	least := MinNodes(m)
 	switch {
-	case spec.GetSpace() != nil:
-		return fmt.Errorf("multi_node and space exclude each other: the tasks of a multi-node job are its ranks")
-	case spec.GetConcurrency() != 0:
+	case spec.GetSpace() != nil && TasksAreRanks(spec):
+		return fmt.Errorf("multi_node and space exclude each other, unless that is a sweep: the tasks of a multi-node job are its ranks")
+	case spec.GetConcurrency() != 0 && TasksAreRanks(spec):
 		return fmt.Errorf("concurrency %d is for array jobs: the ranks of a multi-node job start together", spec.GetConcurrency())
 	case m.GetNodes() == 0 || m.GetNodes() > MaxNodes:
 		return fmt.Errorf("multi_node.nodes %d must be from 1 to %d", m.GetNodes(), MaxNodes)

@@ -87,6 +87,11 @@ func (t *Template) Names() []string { return slices.Clone(t.names) }
 // that lookup does not know is an *Error, and so is a value that does not fit its
 // format, or cannot be quoted for its position in a shell line.
 func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
+	return t.appendWith(dst, nil, lookup)
+}
+
+// appendWith is Append. With a point, the formats that make words do so; without, they leave a value as it is.
+func (t *Template) appendWith(dst []byte, point *Point, lookup Lookup) ([]byte, error) {
 	first := len(dst)
 	var at []int
 	for i := range t.parts {
@@ -96,6 +101,13 @@ func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 		}
 		dst = append(dst, p.literal...)
 		if p.name == "" {
+			continue
+		}
+		if point != nil && p.format.MakesWords() {
+			var err error
+			if dst, err = p.appendShellWords(dst, *point); err != nil {
+				return dst, templateError(t.src, p.offset, err.Error())
+			}
 			continue
 		}
 		start := len(dst)
@@ -128,7 +140,7 @@ func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 // lacks because of `when` is empty; names that its space does not have go to
 // extra (index, attempt, job), which may be nil.
 func (t *Template) AppendPoint(dst []byte, p Point, extra Lookup) ([]byte, error) {
-	return t.Append(dst, func(dst []byte, name string) ([]byte, bool) {
+	return t.appendWith(dst, &p, func(dst []byte, name string) ([]byte, bool) {
 		if p.names != nil {
 			if i, ok := p.names.index[name]; ok {
 				return p.values[i].AppendText(dst), true
@@ -141,10 +153,39 @@ func (t *Template) AppendPoint(dst []byte, p Point, extra Lookup) ([]byte, error
 	})
 }
 
+// IsWords reports whether the template is just one placeholder, whose format makes words.
+func (t *Template) IsWords() bool {
+	return len(t.parts) == 1 && t.parts[0].literal == "" && t.parts[0].format.MakesWords()
+}
+
+// AppendWords appends the words of a command for a template that IsWords.
+func (t *Template) AppendWords(words []string, p Point) ([]string, error) {
+	return t.parts[0].format.AppendWords(words, p, t.parts[0].name)
+}
+
+// CheckWords returns an *Error if a placeholder makes words where several cannot be. Those are all places
+// but a whole word of a command, and one of a shell line outside quotes.
+func (t *Template) CheckWords(isCommandWord bool) error {
+	for i, p := range t.parts {
+		if !p.format.MakesWords() || p.quote == insideComment || isCommandWord && t.IsWords() {
+			continue
+		}
+		after := ""
+		if i+1 < len(t.parts) {
+			after = t.parts[i+1].literal + "{"
+		}
+		if p.quote != bareWord || !StandsAlone(t.src[:p.offset], after) {
+			return templateError(t.src, p.offset, "this placeholder makes several words or none, so it must stand alone: "+
+				"as an item of command, or outside quotes in run; for text, double its braces")
+		}
+	}
+	return nil
+}
+
 // AppendBuiltinsFirst is AppendPoint for a job whose parameters do not hide the
 // names that builtin knows.
 func (t *Template) AppendBuiltinsFirst(dst []byte, p Point, builtin Lookup) ([]byte, error) {
-	return t.Append(dst, func(dst []byte, name string) ([]byte, bool) {
+	return t.appendWith(dst, &p, func(dst []byte, name string) ([]byte, bool) {
 		if dst, ok := builtin(dst, name); ok {
 			return dst, true
 		}
@@ -228,6 +269,18 @@ func (t *Template) checkDocuments(out []byte, at []int) error {
 		}
 	}
 	return nil
+}
+
+// appendShellWords appends the words that the part's format makes, each quoted.
+func (p *templatePart) appendShellWords(dst []byte, point Point) ([]byte, error) {
+	words, err := p.format.AppendWords(nil, point, p.name)
+	for i, word := range words {
+		if i > 0 {
+			dst = append(dst, ' ')
+		}
+		dst, _ = p.quoteValue(append(dst, word...), len(dst)) // any value can be where CheckWords allows it
+	}
+	return dst, err
 }
 
 // quoteValue quotes the raw value dst[start:] for its position. The string says

@@ -48,7 +48,7 @@ type valueForm struct {
 // StringValue returns s as a Value.
 func StringValue(s string) Value { return Value{kind: KindString, str: s} }
 
-// JSONValue returns a list or object, given as valid JSON on one line. It stays
+// JSONValue returns a list, an object or null, given as valid JSON on one line. It stays
 // JSON in VOLLEY_PARAMS and results, and is a KindString elsewhere.
 func JSONValue(compact string) Value {
 	return Value{kind: KindString, valueForm: valueForm{isJSON: true}, str: compact}
@@ -109,6 +109,12 @@ func (v Value) Kind() Kind { return v.kind }
 
 // Present reports whether v is not the absent Value.
 func (v Value) Present() bool { return v.kind != KindNone }
+
+// IsNull reports whether v is JSON's null. Unlike the absent Value, it is one that a point has.
+func (v Value) IsNull() bool { return v.isJSON && v.str == "null" }
+
+// isNil reports whether v equals nil in expressions.
+func (v Value) isNil() bool { return !v.Present() || v.IsNull() }
 
 // Int is the integer of a KindInt value.
 func (v Value) Int() int64 { return int64(v.bits) }
@@ -329,7 +335,7 @@ func (v Value) isSpelled(text string) bool {
 }
 
 // isText reports whether expressions can use v as a string.
-func (v Value) isText() bool { return v.kind == KindString || v.inText }
+func (v Value) isText() bool { return v.kind == KindString && !v.IsNull() || v.inText }
 
 // IsVersion reports whether a spelling is distinct from other spellings of the
 // same number: 3.10 is the version after 3.9, and 007 is a name. 0.10 and 1.0

@@ -185,11 +185,12 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		b.args = p.script.AppendArgs(b.args, line, scriptFile, c.dir)
 	} else {
 		for i, w := range p.words {
-			word, err := b.expand(w, c)
-			if err != nil {
+			if err := b.addCommandWords(w, c); err != nil {
 				return fmt.Errorf("command[%d]: %w", i, err)
 			}
-			b.args = append(b.args, word)
+		}
+		if len(b.args) == 0 {
+			return errors.New("command: it has no words with these parameters")
 		}
 	}
 	for _, e := range p.env {
@@ -206,6 +207,17 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		b.prependPythonPath(c.dir)
 	}
 	return nil
+}
+
+// addCommandWords adds what one item of `command` stands for.
+func (b *commandBuilder) addCommandWords(t *sharding.Template, c *execution) (err error) {
+	if t.IsWords() {
+		b.args, err = t.AppendWords(b.args, c.parameters)
+		return err
+	}
+	word, err := b.expand(t, c)
+	b.args = append(b.args, word)
+	return err
 }
 
 func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, error) {

@@ -214,7 +214,11 @@ func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 
 // parseSpace parses the sweep or manifest that maps an index to parameters.
 func (p *Prepared) parseSpace(spec *volleyv1.JobSpec) (err error) {
-	switch kind := spec.GetSpace().GetKind().(type) {
+	space := spec.GetSpace().GetKind()
+	if point := spec.GetSweepPoint(); point != nil {
+		space = &volleyv1.Space_Sweep{Sweep: point.GetSweep()}
+	}
+	switch kind := space.(type) {
 	case *volleyv1.Space_Sweep:
 		p.space, err = sharding.NewSpace(kind.Sweep)
 		if err == nil {

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -246,12 +247,15 @@ func (s *Saver) openHistory(ctx context.Context) error {
 		return nil
 	}
 	m, t, spec := s.manager, &s.task, s.task.Spec.GetCheckpoint()
-	index, lastQuietFile := t.Index, m.taskPath(lastQuietDir, t.Lease, t.Index)
+	job, index, lastQuietFile := t.JobID, t.Index, m.taskPath(lastQuietDir, t.Lease, t.Index)
 	if t.MultiNode != nil {
 		if m.cfg.Store == nil && !t.MultiNode.AllHere {
 			return ErrNoSharedStore
 		}
 		index, lastQuietFile = 0, "" // the ranks share one history
+	}
+	if point := t.Spec.GetSweepPoint(); point != nil {
+		job, index = strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
 	}
 	repo, err := m.Repo()
 	if err != nil {
@@ -261,7 +265,7 @@ func (s *Saver) openHistory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	history, err := repo.Open(ctx, HistoryName(cluster, t.JobID, index), checkpoint.Attempt{
+	history, err := repo.Open(ctx, HistoryName(cluster, job, index), checkpoint.Attempt{
 		Lease: s.fence, KnownNumber: t.KnownCheckpoint, Node: m.cfg.Node, WorkDir: t.WorkDir, Chowned: m.cfg.OtherUser,
 		From: sourcesOf(spec, cluster, index), LastQuietFile: lastQuietFile,
 		Keep: checkpoint.Keep{

@@ -91,7 +91,7 @@ func (n templateNames) checkProgram(field string, command []string, run string, 
 		if !strings.Contains(word, "{") {
 			continue // most words: no name of a field is made for them
 		}
-		if err := n.check(field+"command["+strconv.Itoa(i)+"]", word); err != nil {
+		if err := n.check(field+"command["+strconv.Itoa(i)+"]", word, sharding.ParseTemplate, true); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func (n templateNames) checkProgram(field string, command []string, run string, 
 			return request.Invalid("%srun: %v", field, err)
 		}
 		if s, err := sharding.ScriptOf(run); err == nil && s.Shell { // otherwise braces are plain text
-			if err := n.check(field+"run", run); err != nil {
+			if err := n.check(field+"run", run, sharding.ParseShellTemplate, false); err != nil {
 				return err
 			}
 		}
@@ -110,21 +110,28 @@ func (n templateNames) checkProgram(field string, command []string, run string, 
 		if !strings.Contains(e.GetValue(), "{") {
 			continue
 		}
-		if err := n.check(field+"env."+e.GetName(), e.GetValue()); err != nil {
+		if err := n.check(field+"env."+e.GetName(), e.GetValue(), sharding.ParseTemplate, false); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n templateNames) check(field, template string) error {
-	used, err := sharding.TemplateNames(template)
+func (n templateNames) check(field, template string, parse func(string) (*sharding.Template, error), isCommandWord bool) error {
+	t, err := parse(template)
+	if err == nil {
+		err = t.CheckWords(isCommandWord)
+	}
 	if err != nil {
 		return request.Invalid("%s: %v", field, err)
 	}
-	for _, name := range used {
-		if msg := n.whyUnusable(name); msg != "" {
-			return request.Invalid("%s uses {%s}, which %s", field, request.Clip(name), msg)
+	for _, p := range sharding.Placeholders(template) {
+		format, _ := sharding.ParseFormat(p.Format)
+		if p.Kind != sharding.PlaceholderValue || p.Name == sharding.AllParams && format.MakesWords() && !n.isMap && len(n.params) > 0 {
+			continue
+		}
+		if msg := n.whyUnusable(p.Name); msg != "" {
+			return request.Invalid("%s uses {%s}, which %s", field, request.Clip(p.Name), msg)
 		}
 	}
 	return nil

@@ -51,7 +51,10 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 	case kindInt, kindFloat:
 		return readParamNumber(d, n, path)
 	case kindNull:
-		d.errorf(n, path, `write "" for empty text`, "%s is empty", path)
+		if n.text != "" {
+			return nullValue(), true
+		}
+		d.errorf(n, path, `write "" for empty text, or null`, "%s is empty", path)
 		return nil, false
 	case kindMap:
 		if len(n.entries) == 1 && n.entries[0].val.kind == kindNull && n.entries[0].val.text == "" {
@@ -64,6 +67,8 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 	text := appendJSON(nil, d, n, path)
 	return sharding.JSONValue(string(text)).Proto(), len(d.errors) == before
 }
+
+func nullValue() *volleyv1.Value { return sharding.JSONValue("null").Proto() }
 
 func readParamNumber(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 	written := plainDecimal(n.text)

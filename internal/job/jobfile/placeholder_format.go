@@ -5,6 +5,7 @@ package jobfile
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -19,7 +20,7 @@ type formatted struct {
 	spec string
 	// whyText is a hint, if the braces stay text although name and spec are valid.
 	whyText string
-	isValid bool
+	isValid, makesWords bool
 }
 
 var (
@@ -42,8 +43,19 @@ func isPythonField(text string, b braced) bool {
 func parseFormatted(sc scope, text string, b braced) formatted {
 	name, spec, _ := strings.Cut(b.name, ":")
 	f := formatted{written: name, alias: sc.aliasOf(name), spec: spec}
-	switch _, f.isValid = sharding.ParseFormat(spec); {
+	format, isValid := sharding.ParseFormat(spec)
+	if format.MakesWords() && sc.meansAllParams(name) {
+		f.alias = name
+	}
+	f.isValid, f.makesWords = isValid, format.MakesWords()
+	switch {
 	case !f.isValid:
+	case f.makesWords && !sc.meansAllParams(name) && !slices.Contains(sc.params, f.alias):
+		f.whyText = "the format " + spec + " is for parameters"
+	case f.makesWords:
+		if !sharding.StandsAlone(text[:b.from], text[b.to:]) {
+			f.whyText = "to make words it must stand alone: as an item of command, or outside quotes in run"
+		}
 	case isPythonField(text, b):
 		f.whyText = "it is left to Python's own formatting; for Volley's, put it into a plain string"
 	case json.Valid([]byte(spec)), spec[0] == ' ' && len(spec) <= len(" n"):
@@ -66,11 +78,14 @@ func warnOfPlainBraces(r *report, sc scope, n *node, path string) {
 		case f.isPlaceholder():
 		case f.alias != "" && f.isValid:
 			hint = f.whyText
+		case sharding.ValidName(f.spec) && sharding.StandsAlone(n.text[:b.from], n.text[b.to:]) && (f.alias != "" || sc.meansAllParams(f.written)):
+			hint = "the formats that make words are argparse, hydra and words"
 		case f.alias != "" && almostFormat.MatchString(b.name[len(f.written):]), sc.aliasOf(owner) != "" && almostFormat.MatchString(b.name[len(owner):]):
 			if !isPythonField(n.text, b) && sc.columns.nearest(b.name) == "" {
 				hint = "braces take a name and, after a colon, a format as in Python: {index:03d}"
 			}
-		case f.isValid && f.whyText == "" && sharding.ValidName(strings.ReplaceAll(f.written, ".", "_")) && strings.ContainsAny(f.spec, "0123456789"):
+		case f.isValid && f.whyText == "" && sharding.ValidName(strings.ReplaceAll(f.written, ".", "_")) && strings.ContainsAny(f.spec, "0123456789"),
+			f.makesWords && sharding.StandsAlone(n.text[:b.from], n.text[b.to:]):
 			hint = fmt.Sprintf("tasks have no placeholder {%s}", clip(f.written, 60))
 		}
 		if hint != "" {
@@ -98,7 +113,11 @@ func checkFormats(r *report, uses []formatUse, space *sharding.Space) {
 		var fitting []formatUse
 		for _, use := range uses {
 			value, _ := point.Get(use.name)
-			if _, err := use.format.Apply(value.String()); err != nil {
+			_, err := use.format.Apply(value.String())
+			if use.format.MakesWords() {
+				_, err = use.format.AppendWords(nil, point, use.name)
+			}
+			if err != nil {
 				use.at.Message = err.Error()
 				r.add(use.at)
 			} else {

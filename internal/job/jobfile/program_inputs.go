@@ -252,6 +252,7 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 	if table := pi.spec.GetSpace().GetSweep().GetTable(); len(table.GetColumns()) > 0 && !pi.inPlace && strings.Contains(text, "{") {
 		variants = tableVariants(table)
 	}
+	variants = append(wordVariants(pi.spec.GetSpace().GetSweep(), text, variants), variants...)
 	for _, with := range variants {
 		if len(with) == 0 {
 			return
@@ -277,6 +278,53 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 		}
 		f.ExpandedCommand(words)
 	}
+}
+
+// wordVariants returns a variant for each of the first maxVariants words that the placeholders in text, such as
+// {args}, make of a sweep's texts and lists. Other placeholders are as in the first of others.
+func wordVariants(sweep *volleyv1.Sweep, text string, others []map[string]string) (list []map[string]string) {
+	seen := map[string]bool{}
+	for _, p := range sharding.Placeholders(text) {
+		if format, _ := sharding.ParseFormat(p.Format); !format.MakesWords() {
+			continue
+		}
+		for _, word := range wordsOfValues(sweep, p) {
+			if seen[word] || !mayBePath(word) || len(list) == maxVariants {
+				continue
+			}
+			with := map[string]string{}
+			if len(others) > 0 {
+				maps.Copy(with, others[0])
+			}
+			seen[word], with[p.Name] = true, word
+			list = append(list, with)
+		}
+	}
+	return list
+}
+
+// wordsOfValues returns the words that may name files in the values for a placeholder that makes words.
+// Those for Hydra are written as for argparse, which has no quotes and brackets.
+func wordsOfValues(sweep *volleyv1.Sweep, p sharding.Placeholder) []string {
+	format, _ := sharding.ParseFormat(strings.Replace(p.Format, "hydra", "argparse", 1))
+	var words []string
+	add := func(name string, v *volleyv1.Value) {
+		if v.GetStringValue() != "" {
+			point, _ := sharding.NewPoint([]string{name}, []sharding.Value{sharding.ValueOf(v)}) // checkSweep has reported errors
+			more, _ := format.AppendWords(nil, point, p.Name)
+			words = append(words, more...)
+		}
+	}
+	for _, param := range sweep.GetParams() {
+		for _, v := range param.GetChoices().GetValues() {
+			add(param.GetName(), v)
+		}
+	}
+	columns, cells := sweep.GetTable().GetColumns(), sweep.GetTable().GetCells()
+	for i, cell := range cells[:min(len(cells), maxVariants*len(columns))] {
+		add(columns[i%len(columns)], cell)
+	}
+	return words
 }
 
 // tableVariants returns the values of the first maxVariants points of a table.

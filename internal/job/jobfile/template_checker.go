@@ -105,19 +105,29 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 
 func (c *templateChecker) checkMapping(n *node, path string) {
 	for i, it := range listItems(n.get("command")) {
-		c.checkTemplate(it, indexPath(keyPath(path, "command"), i), false)
+		c.checkTemplate(it, indexPath(keyPath(path, "command"), i), inCommand)
 	}
 	if run := n.get("run"); run != nil && !c.checkShebang(run, keyPath(path, "run")) {
-		c.checkTemplate(run, keyPath(path, "run"), true)
+		c.checkTemplate(run, keyPath(path, "run"), inShellScript)
 	}
 	if env := n.get("env"); env != nil {
 		for _, e := range env.entries {
-			c.checkTemplate(e.val, keyPath(keyPath(path, "env"), e.key.text), false)
+			c.checkTemplate(e.val, keyPath(keyPath(path, "env"), e.key.text), inVariable)
 		}
 	}
 }
 
-func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
+// templatePlace is where a text with placeholders stands.
+type templatePlace int
+
+const (
+	inCommand templatePlace = iota
+	inShellScript
+	inVariable
+)
+
+func (c *templateChecker) checkTemplate(n *node, path string, place templatePlace) {
+	shell := place == inShellScript
 	if !n.isScalar() {
 		return
 	}
@@ -153,6 +163,12 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 		c.used[p.Name] = true
 		if format, ok := sharding.ParseFormat(p.Format); ok {
 			c.formats = append(c.formats, formatUse{p.Name, format, diagIn(p.From, p.To, "", "")})
+			if format.MakesWords() && c.scope.meansAllParams(p.Name) {
+				for _, name := range c.scope.params {
+					c.used[name] = true
+				}
+				continue
+			}
 		}
 		msg, hint := c.scope.checkName(p.Name)
 		if msg == "" {
@@ -173,8 +189,11 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 	if shell { // in some positions a value cannot be quoted safely
 		parse = sharding.ParseShellTemplate
 	}
-	var e *sharding.Error
-	if _, err := parse(text); errors.As(err, &e) && e.Offset >= 0 {
+	template, err := parse(text)
+	if err == nil {
+		err = template.CheckWords(place == inCommand)
+	}
+	if e, ok := errors.AsType[*sharding.Error](err); ok && e.Offset >= 0 {
 		end := e.Offset + 1
 		for _, p := range list {
 			if p.From == e.Offset {
@@ -290,6 +309,11 @@ func (sc scope) aliasOf(name string) string {
 	return ""
 }
 
+// meansAllParams reports whether name is {args} in a sweep that has no parameter of that name.
+func (sc scope) meansAllParams(name string) bool {
+	return name == sharding.AllParams && !sc.isMap && len(sc.params) > 0 && sc.aliasOf(name) == ""
+}
+
 // translate returns the template for a text of the job file: it has aliases in place of the names of
 // columns, and sharding.FormatMark before formats.
 func (sc scope) translate(text string) (string, []shift) {
@@ -303,6 +327,8 @@ func (sc scope) translate(text string) (string, []shift) {
 		case sc.columns.keepsMeaning(b.name):
 			continue
 		case b.isValue() && isColumn:
+		case b.isValue() && sc.meansAllParams(b.name):
+			name = b.name + sharding.FormatMark + "argparse"
 		case b.isValue() && f.isPlaceholder():
 			name = f.alias + sharding.FormatMark + f.spec
 		case !b.isValue() && !sharding.ValidName(b.name) && (isColumn || f.isPlaceholder() || sc.columns.nearest(b.name) != ""):
@@ -386,6 +412,8 @@ func (sc scope) checkName(name string) (msg, hint string) {
 	switch near := cmp.Or(sc.columns.nearest(name), sc.columns.labelOf(sharding.NearestWord(name, candidates))); {
 	case sc.guessedTable && slices.Contains(filePlaceholders, name):
 		hint = sc.listParams() + "; " + oneFileHint + "; f"
+	case name == sharding.AllParams:
+		hint = "it stands for all parameters in a job with `sweep`; f"
 	case near != "":
 		hint = fmt.Sprintf("did you mean {%s}? F", near)
 	case len(sc.params) > 0:
