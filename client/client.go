@@ -13,6 +13,7 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -655,8 +656,12 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 
 // Resolve finds the job that a user means: an id, "id:index" or "id#rank". A
 // name in place of the id means the newest job of that name, and the caller's
-// own before any other. An id wins over a name that looks like one.
+// own before any other. An id wins over a name that looks like one. In a sweep
+// of multi-node jobs, "id:index#rank" is a rank of that task's point job.
 func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
+	if task, rank, ok := strings.Cut(s, "#"); ok && strings.Contains(task, ":") {
+		return c.resolveRankOfTask(ctx, task, rank)
+	}
 	ref, err := parseRef(s)
 	if err != nil {
 		return Ref{}, err
@@ -670,6 +675,27 @@ func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
 		return ref, nil
 	}
 	return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("there is no job %q: `volley ls` lists them", ref.ID)}
+}
+
+func (c *Client) resolveRankOfTask(ctx context.Context, task, rank string) (Ref, error) {
+	number, err := strconv.ParseUint(rank, 10, 64)
+	if err != nil {
+		return Ref{}, invalid("", "job %q: rank %q: want a number from 0", task+"#"+rank, rank)
+	}
+	ref, err := c.Resolve(ctx, task)
+	if err != nil {
+		return Ref{}, err
+	}
+	switch d, err := c.Job(ctx, ref); {
+	case err != nil:
+		return Ref{}, err
+	case !d.GetJob().GetMultiNodeSweep():
+		return Ref{}, invalid("", "job %q: only the tasks of a sweep with multiNode have ranks", task+"#"+rank)
+	case d.GetChild().GetPointJob() == "":
+		return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("%s has not started, so it has no ranks", ref)}
+	default:
+		return Ref{ID: d.GetChild().GetPointJob(), Index: number, Child: true, Rank: true}, nil
+	}
 }
 
 // Describe returns jobs and tasks by id, in the order of the ids. Unknown ids
@@ -728,6 +754,8 @@ func noSuchTask(j *volleyv1.Job, ref Ref) string {
 	switch n := j.GetSize(); {
 	case j.GetMultiNode():
 		return fmt.Sprintf("there is no %s: job %s has the ranks 0 to %d", ref, j.GetId(), n-1)
+	case ref.Rank && j.GetMultiNodeSweep():
+		return fmt.Sprintf("there is no %s: job %s is a sweep, whose ranks are written %[2]s:0#%d", ref, j.GetId(), ref.Index)
 	case ref.Rank:
 		return fmt.Sprintf("there is no %s: job %s is not a multi-node job, its tasks are written %s", ref, j.GetId(), Ref{ID: ref.ID, Index: 0, Child: true})
 	default:

@@ -206,6 +206,9 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	if c.ReusedIndex != nil {
 		job, index = cmp.Or(c.GetReusedFrom(), job), c.GetReusedIndex()
 	}
+	if c.GetPointJob() != "" {
+		job, index = c.GetPointJob(), c.GetPointRank()
+	}
 	for _, at := range c.GetAttempts() {
 		if c.Workdir = at.GetWorkdir(); c.Workdir != "" {
 			continue // the job's shared workdir

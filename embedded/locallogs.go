@@ -83,6 +83,9 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 		}
 		id, index = c.ReusedFrom, *c.ReusedIndex // the task that made the result
 	}
+	if c.PointJob != "" {
+		id, index = c.PointJob, c.PointRank
+	}
 	job, err := strconv.ParseUint(id, 10, 64)
 	if err != nil || attempt == 0 {
 		return none(nil)

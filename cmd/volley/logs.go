@@ -75,6 +75,9 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		if ref.Child {
 			ref = client.ChildRef(d.Job, ref.Index)
 		}
+		if point := pointJobOf(ctx, s, d.Child); point != nil && (o.follow || point.StartedAt > 0) {
+			ref, d.Job = client.Ref{ID: point.Id}, point
+		}
 		switch {
 		case !ref.Child && d.Job.MultiNode && !o.failed:
 			return printRankLogs(ctx, a, s, ref, o)

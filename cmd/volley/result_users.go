@@ -25,6 +25,8 @@ type resultUsers struct {
 	origins map[string][]string
 	// startedFromBy has, for a job with checkpoints, an unfinished job whose tasks start from them.
 	startedFromBy map[string]string
+	// pointJobs are the unlisted jobs whose logs the tasks of sweeps show.
+	pointJobs []uint64
 }
 
 // findResultUsers asks the coordinator about all jobs. What nobody needs now will never be needed again.
@@ -43,7 +45,7 @@ func findResultUsers(ctx context.Context, s *session) (*resultUsers, error) {
 		if !ended {
 			unfinished = append(unfinished, j.GetId())
 		}
-		if !ended || j.GetCounts().GetSkipped() > 0 { // one that waits may reuse results at any moment
+		if !ended || j.GetCounts().GetSkipped() > 0 || j.GetMultiNodeSweep() { // one that waits may reuse results at any moment
 			reusing = append(reusing, j.GetId())
 		}
 	}
@@ -73,6 +75,7 @@ func (u *resultUsers) addReused(ctx context.Context, s *session, ids []string) e
 	}
 	for _, d := range details {
 		id := d.GetJob().GetId()
+		u.pointJobs = append(u.pointJobs, d.GetPointJobs()...)
 		for _, r := range d.GetReused() {
 			u.reusedIndexes(id, r.GetFromJobId()).AddRange(r.GetFromFirst(), r.GetCount())
 		}
@@ -136,6 +139,7 @@ func (u *resultUsers) neededJobs() (numbers []uint64, err error) {
 		}
 		numbers = append(numbers, n)
 	}
+	numbers = append(numbers, u.pointJobs...)
 	slices.Sort(numbers)
 	return slices.Compact(numbers), nil
 }

@@ -284,7 +284,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	}
 	switch {
 	case r.options.keepGoing:
-	case r.job.Spec.GetMultiNode() != nil: // the job ends or retries as a whole
+	case r.job.Spec.GetMultiNode() != nil && !r.job.Array: // the job ends or retries as a whole
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:

@@ -146,10 +146,11 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
 	f.add("placement", "%s", placementText(d.Spec.GetPlacement()))
+	f.add("runs task", "%s", j.SweepTask)
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
 	if c := d.Spec.GetCheckpoint(); c != nil && !j.Hidden {
 		when := "every " + render.Duration(cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, saver.DefaultEvery))
-		if d.Job.MultiNode {
+		if d.Spec.GetMultiNode() != nil {
 			when = "when all ranks commit"
 		}
 		f.add("checkpoint", "%s, %s: `volley checkpoint ls %s`", cmp.Or(c.GetDir(), saver.DefaultDir), when, d.Job.GetId())
@@ -310,6 +311,11 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	if err := printGPUAttempts(a, c.Attempts); err != nil {
 		return err
 	}
+	if point := pointJobOf(ctx, s, c); point != nil {
+		if err := printRanks(ctx, a, s, point); err != nil {
+			return err
+		}
+	}
 	last := c.Attempts[len(c.Attempts)-1]
 	switch {
 	case d.Job.Hidden:
@@ -319,6 +325,22 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 		_, err = fmt.Fprintf(a.out, "\nnext: volley logs %s\n", ref)
 	}
 	return err
+}
+
+// pointJobOf returns the multi-node job that has the ranks of a sweep's task. It is nil if there is none, or if
+// the result is reused and that job has been deleted or run again.
+func pointJobOf(ctx context.Context, s *session, c *volleyv1.Child) *volleyv1.Job {
+	if c.GetPointJob() == "" {
+		return nil
+	}
+	found, err := s.Describe(ctx, false, c.GetPointJob())
+	if err != nil || len(found) == 0 { // the task still shows one rank
+		return nil
+	}
+	if n := len(c.GetAttempts()); c.GetReusedFrom() != "" && n > 0 && c.GetAttempts()[n-1].GetAttempt() != found[0].GetJob().GetGangAttempt() {
+		return nil
+	}
+	return found[0].GetJob()
 }
 
 // spotNotice is the warning time that EC2 gives a Spot instance.

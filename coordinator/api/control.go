@@ -41,7 +41,7 @@ func (c *jobController) stopJob(ctx context.Context, id, reason string, terminat
 	var refused error
 	if err := request.ViewJobFor(ctx, c.engine, request.ChangeJob, id, func(_ *state.State, j *state.Job, task *uint64) {
 		op.Job, op.Index = j.ID, task
-		if task != nil && j.Spec.GetMultiNode() != nil {
+		if task != nil && j.MultiNode() != nil {
 			refused = request.Invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", request.Clip(id), j.IDString())
 		}
 	}); err != nil {
@@ -91,6 +91,8 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 		var refused error
 		if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, id, func(st *state.State, j *state.Job) {
 			switch {
+			case j.IsPointJob():
+				refused = status.Errorf(codes.FailedPrecondition, "job %d runs task %s, and is deleted with that sweep", j.ID, j.SweepTask())
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
 			case !st.Purgeable(j.ID):

@@ -70,14 +70,18 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 				continue
 			}
 			j := st.Job(job)
-			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
+			if task && (index >= j.Size || strings.Contains(id, "#") && j.MultiNode() == nil) {
 				continue
 			}
 			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
-			if task || !j.Array && j.Spec.GetMultiNode() == nil {
+			if task || !j.Array && j.MultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.Add(j, d.Child)
-				if l := st.Running(j, index); l != nil {
+				runner := j
+				if point := st.LivePointJob(j, index); point != nil {
+					runner, index = point, d.Child.GetPointRank()
+				}
+				if l := st.Running(runner, index); l != nil {
 					running[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
 				}
 			}
@@ -91,7 +95,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 				d.Spec = withoutSecrets(j.Spec)
 			}
 			if req.GetWithReused() {
-				d.Reused = state.ReusedTasks(j)
+				d.Reused, d.PointJobs = state.ReusedTasks(j), j.PointJobs()
 			}
 			out.Jobs = append(out.Jobs, d)
 			jobs, specs = append(jobs, job), append(specs, j.Spec)
@@ -209,6 +213,9 @@ func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptL
 		}
 		if c.GetReusedFrom() != "" && ran {
 			at.job, at.index = source.Job, source.Index // the files of a reused result are with the task that produced it
+		}
+		if rank, ok := st.PointRank(j, c.GetIndex()); ok {
+			at.job, at.index = rank.Job, rank.Index
 		}
 	}
 	return places

@@ -45,6 +45,9 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
 		return request.ViewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+			if point := explainedPointJob(st, j, task); point != nil {
+				j, task = point, nil
+			}
 			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
@@ -94,6 +97,18 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	}
 	e.explainDisconnected(out, places)
 	return out, nil
+}
+
+// explainedPointJob returns the point job whose state explains that of a task, or nil.
+func explainedPointJob(st *state.State, j *state.Job, task *uint64) *state.Job {
+	if task == nil {
+		return nil
+	}
+	rank, _ := st.PointRank(j, *task)
+	if point := st.Job(rank.Job); point != nil && point.MultiNode().Phase == state.MultiNodeFailed && point.Proto().GetStatusReason() == st.Task(j, *task).GetStatusReason() {
+		return point
+	}
+	return st.LivePointJob(j, *task)
 }
 
 // estimateStart adds the range for the job's next start to turn, which may be nil. Only the copying of the

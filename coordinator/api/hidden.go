@@ -24,11 +24,11 @@ var everyField = []protoreflect.Name{"*"}
 // publicFields has, by message, what everybody may see of a job. All else is left out, so a new
 // field is hidden until it is added here. TestEveryFieldIsClassified lists the others.
 var publicFields = map[protoreflect.Name][]protoreflect.Name{
-	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused"},
+	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused", "point_jobs"},
 	"Job": {
 		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
-		"ranks_per_node", "gang_attempt", "multi_node", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
+		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
 		"group", "hidden", "read_only", "cancelled_by", "terminated",
 	},
 	"Event": {
@@ -50,7 +50,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	// ListImages shows the same of every image on a node.
 	"Container":    {"image"},
 	"Image":        {"name", "digest"},
-	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "status_reason", "saving", "terminated"},
+	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "point_job", "point_rank", "status_reason", "saving", "terminated"},
 	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
 	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
 

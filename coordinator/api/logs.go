@@ -40,7 +40,7 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 	defer func() { end() }()
 	if err := request.ViewJobFor(stream.Context(), s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
 		end = s.followers.begin(j.ID, task)
-		if task == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
+		if task == nil && j.MultiNode() != nil && j.Size > 1 {
 			ranks = newRankLogs(s, j, req, stream)
 		}
 	}); err != nil {
@@ -297,6 +297,7 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 		at.index, at.task = *task, true
 		name = indexedID(j, *task)
 	}
+	index := at.index
 	source, ok := j.RanBy(at.index)
 	at.reused = j.TakenOver(at.index)
 	if at.reused && !ok {
@@ -314,12 +315,15 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 		if at.reused {
 			at.job, at.index = source.Job, source.Index
 		}
+		if rank, ok := st.PointRank(j, index); ok {
+			at.job, at.index = rank.Job, rank.Index
+		}
 		return at, false, nil
 	}
 	at.attempt = 0
 	c := st.Task(j, at.index)
 	// A rank that has ended runs again if the job is retried.
-	ended := j.Terminal() || j.Spec.GetMultiNode() == nil && taskEnded(c.GetState())
+	ended := j.Terminal() || j.MultiNode() == nil && taskEnded(c.GetState())
 	switch {
 	case req.GetFollow() && !ended:
 		return at, true, nil

@@ -20,7 +20,7 @@ import (
 // taskID returns the id that users see for a task. For a single job it is the
 // job's id.
 func taskID(j *state.Job, index uint64) string {
-	if !j.Array && j.Spec.GetMultiNode() == nil {
+	if !j.Array && j.MultiNode() == nil {
 		return j.IDString()
 	}
 	return indexedID(j, index)
@@ -29,7 +29,7 @@ func taskID(j *state.Job, index uint64) string {
 // indexedID returns the id of a task, "17:3", or of a rank, "17#3".
 func indexedID(j *state.Job, index uint64) string {
 	sep := ":"
-	if j.Spec.GetMultiNode() != nil {
+	if j.MultiNode() != nil {
 		sep = "#"
 	}
 	return j.IDString() + sep + strconv.FormatUint(index, 10)

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // submitter validates new jobs and writes them to the journal.
@@ -210,7 +211,8 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	}
 	op := &journalv1.Submit{
 		Spec: spec, Size: p.Size(), Array: spec.GetSpace() != nil, User: who.User,
-		KeptDone: req.GetReuse() && req.GetKeepDone(),
+		MultiNodeSweep: sharding.IsMultiNodeSweep(spec),
+		KeptDone:       req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:         true,
 		Origins:       true,
@@ -288,14 +290,14 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 				return
 			}
 			dep.Job = job
-			if task && st.Job(job).Spec.GetMultiNode() != nil {
+			if task && st.Job(job).MultiNode() != nil {
 				refused = request.Invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, request.Clip(d.GetJobId()), job)
 				return
 			}
 			if task {
 				dep.Index = &index
 			}
-			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && st.Job(job).Spec.GetMultiNode() != nil {
+			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && st.Job(job).MultiNode() != nil {
 				refused = request.Invalid("dependsOn[%d]: N_TO_N is for two arrays, and job %d is a multi-node job", n, job)
 				return
 			}

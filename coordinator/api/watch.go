@@ -188,5 +188,5 @@ func (one *followCall) ended(st *state.State) bool {
 		return true
 	}
 	// A rank that has ended runs again if the job is retried.
-	return one.task != nil && j.Spec.GetMultiNode() == nil && taskEnded(st.Task(j, *one.task).GetState())
+	return one.task != nil && j.MultiNode() == nil && taskEnded(st.Task(j, *one.task).GetState())
 }

@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -23,7 +24,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 	r := explainState(s, j, task, h)
 	explainPreemption(s, s.Quotas().NextPool(j), task, h, r)
 	if j.Ready() > 0 && (task == nil || r.GetState() == volleyv1.JobState_JOB_STATE_RUNNABLE) {
-		r.BlockCause = BlockCauseOf(s, j)
+		r.BlockCause = BlockCauseOf(s, cmp.Or(firstWaitingPoint(s, j), j))
 	}
 	return r
 }
@@ -282,9 +283,19 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 }
 
 func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
+	if j.Spec.GetMultiNode() != nil {
+		explainWaitingPoints(s, j, what, waits, h, r)
+		return
+	}
 	explainInPools(s, j, what, waits, r, func(j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
 		explainRunnableInPool(s, j, what, waits, h, r)
 	})
+}
+
+func explainConcurrency(j *state.Job, what, waits string, r *volleyv1.ExplainJobResponse) {
+	r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
+	r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
+	r.Remedy = "raise `concurrency` in the job file"
 }
 
 func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
@@ -319,9 +330,7 @@ func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h H
 		n.explainRefusals(r)
 	case explainQuota(s, j, what, waits, r):
 	case j.ConcurrencyLeft() == 0:
-		r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
-		r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
-		r.Remedy = "raise `concurrency` in the job file"
+		explainConcurrency(j, what, waits, r)
 	default:
 		if findWorkAhead(s, j).explain(what+" "+waits, r) || explainRoomOfLender(s, j, what+" "+waits, r) {
 			return

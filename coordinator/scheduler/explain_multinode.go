@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -15,8 +16,11 @@ import (
 func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
 	multi := j.MultiNode()
 	what := "job " + j.IDString()
+	if j.IsPointJob() {
+		what = "task " + j.SweepTask()
+	}
 	if task != nil {
-		what = fmt.Sprintf("rank %s#%d", j.IDString(), *task)
+		what = fmt.Sprintf("rank %s#%d", cmp.Or(j.SweepTask(), j.IDString()), *task)
 	}
 	switch multi.Phase {
 	case state.MultiNodeHeld:
@@ -95,13 +99,16 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	multi := j.MultiNode()
 	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s`", fixAdvice(j), j.IDString())
+	if at := j.Spec.GetSweepPoint(); at != nil {
+		again = fmt.Sprintf("%s, or repeat the failed points unchanged with `volley rerun %d --failed`", fixAdvice(j), at.GetJob())
+	}
 	r.Remedy = again
 	reason := j.Proto().GetStatusReason()
 	status, _, rank, exit := multi.LastEnd()
 	if reason == status && rank != nil { // it was a rank, and neither cancelled nor a dependency
 		reason = formatLastEnd(multi)
 		if exit != nil {
-			r.Remedy = fmt.Sprintf("look at its output with `volley logs %s#%d`; then %s", j.IDString(), *rank, again)
+			r.Remedy = fmt.Sprintf("look at its output with `volley logs %s#%d`; then %s", cmp.Or(j.SweepTask(), j.IDString()), *rank, again)
 		}
 	}
 	if by := j.Proto().GetCancelledBy(); by != "" {
@@ -120,6 +127,27 @@ func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what st
 	if multi.Attempt > 1 && task == nil {
 		r.Reason = fmt.Sprintf("%s has failed after %d attempts: %s", what, multi.Attempt, reason)
 	}
+}
+
+// firstWaitingPoint returns the first point job of a sweep that waits for room, or nil.
+func firstWaitingPoint(s *state.State, sweep *state.Job) *state.Job {
+	for _, id := range sweep.PointJobs() {
+		if point := s.Job(id); point != nil && point.Ready() > 0 && point.Spec.GetSweepPoint().GetJob() == sweep.ID {
+			return point
+		}
+	}
+	return nil
+}
+
+// explainWaitingPoints is explainRunnable for a sweep of multi-node jobs.
+func explainWaitingPoints(s *state.State, sweep *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
+	point := firstWaitingPoint(s, sweep)
+	if point == nil {
+		explainConcurrency(sweep, what, waits, r)
+		return
+	}
+	explainMultiNode(s, point, nil, h, r)
+	r.Reason = fmt.Sprintf("%s %s; the next point: %s", what, waits, r.Reason)
 }
 
 // explainMultiNodeWait says what a multi-node job that waits for room lacks.

@@ -30,7 +30,7 @@ const (
 // nil if the job does not wait for room, has several nodes or falls under a compute reservation, or if the
 // cluster is beyond the bounds of a Model.
 func Capture(s *state.State, j *state.Job, now int64) *Model {
-	if j.Ready() == 0 || j.MultiNode() != nil || j.WaitsForPermits() || roomUnderLimits(s, j) == 0 {
+	if j.Ready() == 0 || j.Spec.GetMultiNode() != nil || j.WaitsForPermits() || roomUnderLimits(s, j) == 0 {
 		return nil
 	}
 	if j.Shape.GPU == 0 && s.ShareSettings().Policy().GetComputeReservation() > 0 {

@@ -84,7 +84,7 @@ func (t *accountTable) countJob(j *Job, n int) {
 
 // countWaiting updates how many tasks of the job its owner is known to have ready.
 func (t *accountTable) countWaiting(j *Job) {
-	more := j.ready.Len() - j.countedReady
+	more := j.tasksWaitingForRoom() - j.countedReady
 	if more == 0 {
 		return
 	}
@@ -259,7 +259,7 @@ func (t *accountTable) check(jobs map[uint64]*Job, leases *leaseTable, classes [
 		if !j.terminal || !j.ready.Empty() {
 			count(j.Owner(), func(n *counters) {
 				n.jobs += uint64(b2i(!j.terminal))
-				n.waiting[j.Shape.UseKind()] += j.ready.Len()
+				n.waiting[j.Shape.UseKind()] += j.tasksWaitingForRoom()
 			})
 		}
 	}

@@ -85,6 +85,27 @@ func (c *chunk) setOutput(k uint16, b []byte) {
 	c.output[k] = b
 }
 
+// copyOutput gives the task at position k the output of the one at position at of src, which may be nil.
+func (c *chunk) copyOutput(k uint16, src *chunk, at uint16) {
+	c.setOutput(k, nil)
+	if src == nil {
+		return
+	}
+	if src.output != nil {
+		c.setOutput(k, src.output[at])
+	}
+	if stored, ok := src.stored[at]; ok {
+		c.setStored(k, stored)
+	}
+}
+
+func (c *chunk) setCheckpoint(k uint16, v checkpoint) {
+	if c.checkpoints == nil {
+		c.checkpoints = map[uint16]checkpoint{}
+	}
+	c.checkpoints[k] = v
+}
+
 func (c *chunk) setMetric(k uint16, v float64) {
 	if c.metric == nil {
 		if math.IsNaN(v) {

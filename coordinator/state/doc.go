@@ -41,6 +41,7 @@
 //	jobLifecycle    submit, dependencies, cancel, rerun, end and purge of jobs
 //	resultRecorder  starts, checkpoints and results of attempts; retries
 //	nodeLifecycle   Hello, drain, device health and loss of workers; it has the spotAccount
+//	pointJobs       the multi-node jobs that run the tasks of a sweep
 //
 // # Jobs
 //
@@ -125,6 +126,10 @@
 // are granted together, under one lease for each worker, and when one fails the others
 // are stopped. See MultiNodePhase. The next attempt begins when the last lease of the
 // previous one has ended.
+//
+// A sweep of multi-node jobs is an array that is never granted. Each of its ready tasks gets a point job,
+// an ordinary multi-node job, and shows its state and one of its ranks: see pointJobs. Point jobs are not
+// found by name, count under no quota of jobs, and are rerun and purged with their sweep.
 //
 // # Queued leases
 //

@@ -271,6 +271,25 @@ func (er *eventRecorder) multiNodeGranted(j *Job, leases *leaseTable) {
 	er.appendEventsOfSet(j, spare, stateRunnable, taskGroup{state: statePending})
 }
 
+// pointTaskChanged records that a task has followed its point job into another state, if it has. hasRun: its
+// record is that of the given attempt.
+func (er *eventRecorder) pointTaskChanged(sweep *Job, i uint64, attempt uint32, from, to volleyv1.JobState, hasRun bool) {
+	_, r := sweep.recordOf(i)
+	one := sharding.Run{First: i, Count: 1}
+	if from == stateStarting && (hasRun || to == stateSucceeded) {
+		er.appendEvent(sweep, one, from, stateRunning, attempt).Worker = r.worker
+		from = stateRunning
+	}
+	if from == to {
+		return
+	}
+	e := er.appendEvent(sweep, one, from, to, attempt)
+	e.Reason = sweep.taskStatusReason(i, &r)
+	if hasRun {
+		e.Worker, e.exit, e.Reason = r.worker, r.exit, sweep.reasons[r.reason].status
+	}
+}
+
 // recordJobState records the state of an array or a multi-node job if it has changed. It is called when a
 // job ends, so that this comes before what follows from it, and at the end of every entry.
 func (er *eventRecorder) recordJobState(j *Job) {

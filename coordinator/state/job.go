@@ -98,7 +98,8 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 		reusesDetails: op.GetReusesDetails(),
 	}
-	if m := spec.GetMultiNode(); m != nil {
+	j.points = newSweepPoints(spec)
+	if m := spec.GetMultiNode(); sharding.TasksAreRanks(spec) {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
 	}
 	return j
@@ -167,6 +168,9 @@ func (j *Job) Counts() *volleyv1.Counts {
 
 // queueCounts is the job's part of the counts of its queue.
 func (j *Job) queueCounts() QueueCounts {
+	if j.IsPointJob() {
+		return QueueCounts{} // its task counts
+	}
 	if j.Queued() {
 		return QueueCounts{Jobs: 1, Runnable: 1}
 	}
@@ -282,7 +286,15 @@ func (j *Job) Owner() Owner { return Owner{User: j.User, Group: j.Spec.GetGroup(
 
 // mayBeGranted reports whether the job has tasks that may be leased now. The ranks of a multi-node
 // job wait for room together.
-func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
+func (j *Job) mayBeGranted() bool { return j.tasksWaitingForRoom() > 0 && j.ConcurrencyLeft() > 0 }
+
+// tasksWaitingForRoom is Ready, except in a sweep of multi-node jobs: there the ranks of its point jobs wait.
+func (j *Job) tasksWaitingForRoom() uint64 {
+	if j.points != nil {
+		return 0
+	}
+	return j.ready.Len()
+}
 
 // TimeNeeded is how long a worker must stay to finish a task of the job, in milliseconds: the
 // user's estimate. 0: there is none, or tasks can continue elsewhere from a checkpoint.
@@ -491,7 +503,7 @@ func (j *Job) taskState(i uint64, r *record, leases leaseLookup) volleyv1.JobSta
 		return volleyv1.JobState_JOB_STATE_RUNNING
 	case j.ready.Contains(i), j.Queued():
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
-	case leases.isLeased(j, i):
+	case j.points.grantedTasks().Contains(i), j.points == nil && leases.isLeased(j, i):
 		return volleyv1.JobState_JOB_STATE_STARTING
 	case j.multiNode != nil && j.terminal: // no attempt needed this rank
 		return multiNodeState(j)
@@ -748,6 +760,29 @@ func (j *Job) retryPolicy() retryPolicy {
 // MultiNode of a multi-node job; nil for others.
 func (j *Job) MultiNode() *MultiNode { return j.multiNode }
 
+// IsPointJob reports whether the job runs a task of a sweep of multi-node jobs.
+func (j *Job) IsPointJob() bool { return j.Spec.GetSweepPoint() != nil }
+
+// SweepTask is the id of the task that a point job runs; empty for other jobs.
+func (j *Job) SweepTask() string {
+	if at := j.Spec.GetSweepPoint(); at != nil {
+		return fmt.Sprintf("%d:%d", at.GetJob(), at.GetIndex())
+	}
+	return ""
+}
+
+// PointJobs lists the point jobs whose logs the job's tasks show. Those of reused results may have been purged.
+func (j *Job) PointJobs() []uint64 { return append(j.points.reusedJobs(), j.points.ownJobs()...) }
+
+// originJobs lists the jobs under whose numbers workers keep what belongs to reused results, some several times.
+func (j *Job) originJobs() []uint64 {
+	jobs := j.points.reusedJobs()
+	for _, r := range j.origins {
+		jobs = append(jobs, r.job)
+	}
+	return jobs
+}
+
 // presentRanks is how many ranks the attempt has. Before the first one that is all.
 func (j *Job) presentRanks() uint64 {
 	if j.multiNode.Phase == MultiNodeWaiting || j.multiNode.Nodes == 0 {
@@ -915,6 +950,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
 	}
+	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
 	if j.cancel {
 		p.CancelledBy = j.cancelledBy
@@ -1038,6 +1074,10 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
+	if at := j.Spec.GetSweepPoint(); at != nil { // see restorePointSpec
+		m.Spec = &volleyv1.JobSpec{SweepPoint: &volleyv1.SweepPoint{Job: at.GetJob(), Index: at.GetIndex()}}
+	}
+	m.ReusedPoints = j.points.snapshot()
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
 	}
@@ -1082,7 +1122,8 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		}
 		*set.to = p
 	}
-	if err := errors.Join(j.readPacking(m.GetPacking()), j.readCancelReasons(m.GetOtherReasons())); err != nil {
+	j.points = newSweepPoints(j.Spec)
+	if err := errors.Join(j.points.restore(m.GetReusedPoints()), j.readPacking(m.GetPacking()), j.readCancelReasons(m.GetOtherReasons())); err != nil {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
 	}
 	j.records = newMapRecords(j.Spec)

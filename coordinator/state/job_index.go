@@ -100,9 +100,9 @@ func (x *JobIndex) remove(j *Job) {
 }
 
 func (x *JobIndex) countOrigins(j *Job, n int) {
-	for _, r := range j.origins {
-		if x.reusedRuns[r.job] += n; x.reusedRuns[r.job] == 0 {
-			delete(x.reusedRuns, r.job)
+	for _, id := range j.originJobs() {
+		if x.reusedRuns[id] += n; x.reusedRuns[id] == 0 {
+			delete(x.reusedRuns, id)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (x *JobIndex) beginChange(j *Job) {
 		return
 	}
 	q, n := x.queues[j.Spec.GetQueue()], j.queueCounts()
-	*q = QueueCounts{q.Jobs - 1, q.Pending - n.Pending, q.Runnable - n.Runnable, q.Starting - n.Starting, q.Running - n.Running}
+	*q = QueueCounts{q.Jobs - n.Jobs, q.Pending - n.Pending, q.Runnable - n.Runnable, q.Starting - n.Starting, q.Running - n.Running}
 }
 
 // endChange enters what may change of a job, which was indexed in the state before.
@@ -142,7 +142,7 @@ func (x *JobIndex) endChange(j *Job, before volleyv1.JobState) {
 		q = &QueueCounts{}
 		x.queues[j.Spec.GetQueue()] = q
 	}
-	*q = QueueCounts{q.Jobs + 1, q.Pending + n.Pending, q.Runnable + n.Runnable, q.Starting + n.Starting, q.Running + n.Running}
+	*q = QueueCounts{q.Jobs + n.Jobs, q.Pending + n.Pending, q.Runnable + n.Runnable, q.Starting + n.Starting, q.Running + n.Running}
 }
 
 // dropIfEmpty forgets a queue whose last job has ended.

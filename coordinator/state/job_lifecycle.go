@@ -16,12 +16,14 @@ import (
 // allow, cancels, preempts and reruns them, and ends a job with its last task. Dependencies are
 // part of it because the end of one job can end others.
 type jobLifecycle struct {
-	// ended lists the terminal jobs in the order in which they ended; live counts the others.
+	// ended lists the terminal jobs in the order in which they ended, without point jobs; live counts the others.
 	ended []uint64
 	live  int
 	// classes has the jobs with tasks that may be granted now.
 	classes classList
 	granted grantedJobs
+	// changedSweepJobs has the sweeps of multi-node jobs and the point jobs for pointJobs.finishEntry.
+	changedSweepJobs sharding.Set
 
 	step      *applyContext
 	limits    *Limits
@@ -43,11 +45,16 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		over = j.multiNode.Done()
 	}
 	lc.updateLists(j)
+	if j.points != nil || j.IsPointJob() {
+		lc.changedSweepJobs.Add(j.ID)
+	}
 	if !j.terminal && over {
 		j.terminal = true
 		j.Stopped = lc.step.now
 		lc.countLive(j, -1)
-		lc.ended = append(lc.ended, j.ID)
+		if !j.IsPointJob() {
+			lc.ended = append(lc.ended, j.ID)
+		}
 		lc.step.emit(JobEffect{Job: j.ID, Terminal: true})
 		lc.step.events.recordJobState(j)
 		lc.jobEnded(j)
@@ -86,7 +93,7 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, lc.jobs.progressOfNewJob(op.GetTally()))
 	lc.jobs.nextID++
 	for _, r := range op.GetReuse() {
-		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
+		reuseResults(lc.jobs, j, r, op.GetOrigins())
 	}
 	lc.jobs.add(j)
 	lc.countLive(j, 1)
@@ -168,6 +175,7 @@ func (lc *jobLifecycle) markTerminated(j *Job, index *uint64) {
 	case index == nil:
 		terminated := j.writableCancelReasons().terminated
 		terminated.Union(lc.leases.unstarted(j))
+		terminated.Union(j.points.grantedTasks())
 		for id := range j.leases.all() {
 			terminated.Union(lc.leases.byID[id].remaining)
 		}
@@ -185,6 +193,14 @@ func (lc *jobLifecycle) cancelTask(j *Job, i uint64, terminate bool, ownReason s
 		if ownReason != "" {
 			j.writableCancelReasons().own[i] = ownReason
 		}
+	}
+	if j.points.grantedTasks().Contains(i) { // see pointJobs.stopCancelled
+		keepReason()
+		j.killing.Add(i)
+		if terminate {
+			j.stopping.Add(i)
+		}
+		return
 	}
 	one := sharding.NewSet(sharding.Run{First: i, Count: 1})
 	for id := range j.leases.all() {
@@ -338,6 +354,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if j == nil {
 		return Result{}, fmt.Errorf("job %d: %w", op.GetJob(), ErrNotFound)
 	}
+	if j.IsPointJob() {
+		return Result{}, errPointJob(j)
+	}
 	if !j.terminal {
 		return Result{}, fmt.Errorf("%w: job %d has not ended yet: wait for it or terminate it first", ErrConflict, j.ID)
 	}
@@ -350,15 +369,21 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if err := lc.quotas.checkJobs(j.User, j.Spec); err != nil {
 		return Result{}, err
 	}
-	j = lc.jobs.writable(j.ID)
+	if i := slices.Index(lc.ended, j.ID); i >= 0 {
+		lc.ended = slices.Delete(lc.ended, i, i+1)
+	}
+	return Result{Count: lc.restart(lc.jobs.writable(j.ID), op.GetFailedOnly())}, nil
+}
+
+// restart does a rerun that is allowed, and counts its tasks.
+func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
 	before := lc.step.events.beginComparison(j)
-	var count uint64
 	if j.multiNode != nil {
 		count = j.Size
 		lc.multiNode.rerun(j)
 	} else {
 		// A map whose records were all skipped has failed without a failed task.
-		failedOnly := op.GetFailedOnly() && j.failed > 0
+		failedOnly = failedOnly && j.failed > 0
 		if count = rerunTasks(j, failedOnly); !failedOnly {
 			j.records = newMapRecords(j.Spec)
 		}
@@ -366,14 +391,11 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons = 0, nil
 	lc.countLive(j, 1)
-	if i := slices.Index(lc.ended, j.ID); i >= 0 {
-		lc.ended = slices.Delete(lc.ended, i, i+1)
-	}
 	lc.checkJobDependencies(j)
 	lc.releaseReady(j)
 	lc.jobChanged(j)
 	lc.step.events.recordDifferences(j, before)
-	return Result{Count: count}, nil
+	return count
 }
 
 // rerunTasks makes tasks that have ended wait again, and counts them.
@@ -438,16 +460,16 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 		if j == nil { // named twice
 			continue
 		}
+		parts := append(j.points.ownJobs(), id)
 		if op.GetDelete() {
-			free = append(free, id)
-			for _, r := range j.origins {
-				free = append(free, r.job)
-			}
+			free = append(append(free, parts...), j.originJobs()...)
 		}
-		lc.step.events.jobPurged(j)
-		lc.jobs.remove(j)
+		for _, id := range parts {
+			lc.step.events.jobPurged(lc.jobs.byID[id])
+			lc.jobs.remove(lc.jobs.byID[id])
+			lc.step.emit(ForgetEffect{Job: id})
+		}
 		purged++
-		lc.step.emit(ForgetEffect{Job: id})
 	}
 	lc.dropPurged(purged)
 	for _, id := range lc.jobs.unneeded(free) {
@@ -701,6 +723,9 @@ func (lc *jobLifecycle) restore(m *journalv1.SnapshotJob) (*Job, error) {
 	if lc.jobs.byID[m.GetId()] != nil {
 		return nil, fmt.Errorf("job %d is there twice", m.GetId())
 	}
+	if err := restorePointSpec(lc.jobs, m); err != nil {
+		return nil, err
+	}
 	j, err := readJob(m, lc.jobs.epoch)
 	if err != nil {
 		return nil, err
@@ -730,6 +755,9 @@ func (lc *jobLifecycle) check() error {
 			return fmt.Errorf("job %d: %w", j.ID, err)
 		}
 		live += b2i(!j.terminal)
+		if j.terminal && j.IsPointJob() {
+			ended[j.ID] = true
+		}
 	}
 	if live != lc.live || len(ended) != len(lc.jobs.byID)-live {
 		return fmt.Errorf("%d of %d jobs are live, counted as %d live and %d ended", live, len(lc.jobs.byID), lc.live, len(ended))
@@ -780,10 +808,14 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return err
 		}
 	}
+	for i := range j.points.grantedTasks().All() {
+		_, r := j.recordOf(i)
+		leased, slots, running = leased+1, slots+1, running+uint64(b2i(r.phase() == phaseRunning))
+	}
 	for _, n := range []struct {
 		name string
 		set  *sharding.Set
-	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}} {
+	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}, {"granted points", j.points.grantedTasks()}} {
 		if err := disjoint(n.name, n.set); err != nil {
 			return err
 		}

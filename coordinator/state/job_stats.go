@@ -51,6 +51,18 @@ func (st *jobStats) countInterruption(forJob, us uint64, cost float64) {
 	}
 }
 
+// addPointTotals adds the cost and the interruptions of a point job to those of its sweep or, with n = -1, takes
+// them away. Times are those of one rank, like the durations of the sweep's tasks.
+func (st *jobStats) addPointTotals(point *Job, n int) {
+	st.interruptions += uint64(n) * point.interruptions
+	st.repeatedUS += uint64(n) * (point.repeatedUS / point.Size)
+	st.preempted += uint64(n) * point.preempted
+	st.preemptedFor = max(st.preemptedFor, point.preemptedFor)
+	st.cost.pricedUS += uint64(n) * (point.cost.pricedUS / point.Size)
+	st.cost.total += float64(n) * point.cost.total
+	st.cost.repeated += float64(n) * point.cost.repeated
+}
+
 // interruptionsProto returns nil if there was none.
 func (st *jobStats) interruptionsProto() *volleyv1.Interruptions {
 	if st.interruptions == 0 {

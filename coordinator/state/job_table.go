@@ -108,7 +108,7 @@ func (t *jobTable) progressOfNewJob(countInterruptions bool) *jobProgress {
 // add inserts a job whose number is larger than all others. It shares with its user's previous job
 // what they have in common.
 func (t *jobTable) add(j *Job) {
-	if id, ok := t.index.OfUser(j.User).Max(); ok {
+	if id, ok := t.index.OfUser(j.User).Max(); ok && !j.IsPointJob() {
 		previous := t.byID[id]
 		shareSpecParts(j.Spec, previous.Spec)
 		if j.User = previous.User; j.Place.key == previous.Place.key && j.Place.queue == previous.Place.queue && j.Spec.GetContainer() == previous.Spec.GetContainer() {
@@ -118,7 +118,9 @@ func (t *jobTable) add(j *Job) {
 	t.index.add(j)
 	j.changing, t.changing = true, append(t.changing, j)
 	t.byID[j.ID] = j
-	t.byName.add(j.Name(), j.ID)
+	if !j.IsPointJob() {
+		t.byName.add(j.Name(), j.ID)
+	}
 	if j.Key != "" {
 		t.byKey[j.Key] = j.ID
 	}
@@ -129,7 +131,9 @@ func (t *jobTable) remove(j *Job) {
 	t.changed = append(t.changed, j.ID)
 	delete(t.byID, j.ID)
 	delete(t.byKey, j.Key)
-	t.byName.remove(j.Name(), j.ID)
+	if !j.IsPointJob() {
+		t.byName.remove(j.Name(), j.ID)
+	}
 }
 
 // taskDependencyState says whether the task-level dependencies of task i are
@@ -167,7 +171,7 @@ func (t *jobTable) unneeded(jobs []uint64) []uint64 {
 
 func (t *jobTable) purgeable(id uint64) bool {
 	j := t.byID[id]
-	if j == nil || !j.terminal {
+	if j == nil || !j.terminal || j.IsPointJob() {
 		return false
 	}
 	for _, d := range slices.Backward(j.dependents) { // the newest is the likeliest to be live
@@ -208,6 +212,18 @@ func (t *jobTable) originOf(j *Job, i uint64) (from *Job, index uint64) {
 		return nil, 0
 	}
 	return from, made.Index
+}
+
+// pointRank implements State.PointRank.
+func (t *jobTable) pointRank(j *Job, i uint64) (rank TaskRef, ok bool) {
+	switch {
+	case j.points == nil:
+	case j.TakenOver(i):
+		rank, ok = j.points.reused[i]
+	case j.points.jobs[i] != 0:
+		rank, ok = TaskRef{j.points.jobs[i], shownRank(t.byID[j.points.jobs[i]])}, true
+	}
+	return rank, ok
 }
 
 // freeze returns all jobs, oldest first, for a snapshot. From now on writable copies them.

@@ -204,7 +204,7 @@ func (mn *multiNodeJobs) rerun(j *Job) {
 
 // restore reads what MultiNode.snapshot has written.
 func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
-	if j.Spec.GetMultiNode() == nil {
+	if !sharding.TasksAreRanks(j.Spec) {
 		return nil
 	}
 	if err := sharding.CheckRanks(j.Spec); err != nil {

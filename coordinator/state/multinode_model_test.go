@@ -4,6 +4,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"testing"
 
@@ -149,6 +150,10 @@ func (g *multiNodeWorld) judge() {
 	for _, id := range g.st.JobIDs() {
 		j := g.st.Job(id)
 		a, m := j.MultiNode(), j.Spec.GetMultiNode()
+		if a == nil {
+			g.judgeSweep(j)
+			continue
+		}
 		if a.Phase == MultiNodeWaiting || a.Done() {
 			for lease, p := range g.held {
 				if p.job == id {
@@ -174,7 +179,39 @@ func (g *multiNodeWorld) judge() {
 	}
 }
 
-// TestMultiNodeJobs: random histories of multi-node jobs. Whatever happens, no two attempts of one are
+// judgeSweep: a task has succeeded only if its point job has, and as many point jobs are live as may be.
+func (g *multiNodeWorld) judgeSweep(j *Job) {
+	live := uint64(0)
+	for i := range j.Size {
+		live += uint64(b2i(g.st.LivePointJob(j, i) != nil))
+		rank, ok := g.st.PointRank(j, i)
+		if j.taskSucceeded(i) && (!ok || !j.TakenOver(i) && !g.st.Job(rank.Job).allSucceeded()) {
+			g.t.Fatalf("task %d:%d has succeeded without its point job", j.ID, i)
+		}
+	}
+	if want := min(j.Ready()+j.Leased(), cmp.Or(j.Spec.GetConcurrency(), j.Size)); live != want {
+		g.t.Fatalf("sweep %d has %d live point jobs, want %d", j.ID, live, want)
+	}
+}
+
+// makeSweep turns the submit of a multi-node job into that of a sweep, which may reuse or wait for job 1.
+func (g *multiNodeWorld) makeSweep(t *rapid.T, op *journalv1.Submit) {
+	op.Size, op.Array, op.MultiNodeSweep, op.Tally, op.Origins, op.ReusesDetails = 2, true, true, true, true, true
+	op.Spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{}}}
+	op.Spec.Concurrency = rapid.Uint64Range(0, 1).Draw(t, "concurrency")
+	first := g.st.Job(1)
+	switch link := rapid.IntRange(0, 3).Draw(t, "link"); {
+	case link == 1:
+		op.DependsOn = []*journalv1.Depend{{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL}}
+	case first == nil || !first.Array:
+	case link == 2:
+		op.DependsOn = []*journalv1.Depend{{Job: 1, Type: nToN}}
+	default:
+		op.Reuse = []*journalv1.Reuse{{FromJob: 1, Count: 2}}
+	}
+}
+
+// TestMultiNodeJobs: random histories of multi-node jobs and sweeps of them. Whatever happens, no two attempts of one are
 // held at once, what is granted is granted whole, success is that of all who decide,
 // a snapshot in between changes nothing, and everything ends.
 func TestMultiNodeJobs(t *testing.T) {
@@ -185,7 +222,7 @@ func TestMultiNodeJobs(t *testing.T) {
 		epochs := map[string]uint64{}
 		hello := func(n string, held ...*volleyv1.HeldLease) {
 			if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-				NodeId: n, Name: n, Epoch: epochs[n], LastSeq: g.seqs[n], Capacity: &volleyv1.Resources{CpuMilli: 4000}, Held: held,
+				NodeId: n, Name: n, Epoch: epochs[n], LastSeq: g.seqs[n], Capacity: &volleyv1.Resources{CpuMilli: 4000}, Held: held, KnowsWrittenValues: true,
 			}}}}); err != nil {
 				t.Fatal(err)
 			}
@@ -201,6 +238,13 @@ func TestMultiNodeJobs(t *testing.T) {
 			}
 			return rapid.Uint64Range(1, g.st.LastJob()).Draw(t, "job")
 		}
+		withRanks := func(t *rapid.T) uint64 {
+			id := job(t)
+			if g.st.Job(id).Array {
+				t.Skip("it is a sweep")
+			}
+			return id
+		}
 		actions := map[string]func(*rapid.T){
 			"submit": func(t *rapid.T) {
 				if g.st.LastJob() >= 4 {
@@ -214,13 +258,17 @@ func TestMultiNodeJobs(t *testing.T) {
 				if m.GetNodes() > 1 && m.GetMinNodes() != 1 && rapid.IntRange(0, 3).Draw(t, "host") == 0 {
 					m.Groups = []*volleyv1.NodeGroup{{First: 1, Count: m.GetNodes() - 1, HostOnly: true}}
 				}
-				if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: sharding.Ranks(m), Spec: &volleyv1.JobSpec{
+				op := &journalv1.Submit{Size: sharding.Ranks(m), Spec: &volleyv1.JobSpec{
 					Name: "g", Command: []string{"x"}, MultiNode: m, Resources: &volleyv1.Resources{CpuMilli: 500}, Retry: &volleyv1.Retry{Attempts: rapid.Int32Range(0, 3).Draw(t, "retry")},
-				}}}}); err != nil {
+				}}
+				if rapid.Bool().Draw(t, "sweep") {
+					g.makeSweep(t, op)
+				}
+				if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}); err != nil {
 					t.Fatal(err)
 				}
 			},
-			"grant": func(t *rapid.T) { g.grant(t, job(t), rapid.Permutation(names).Draw(t, "order")) },
+			"grant": func(t *rapid.T) { g.grant(t, withRanks(t), rapid.Permutation(names).Draw(t, "order")) },
 			"start": func(t *rapid.T) {
 				id, p := g.part(t)
 				if p.revoked || p.waiting.Empty() {
@@ -296,8 +344,12 @@ func TestMultiNodeJobs(t *testing.T) {
 			"cancel": func(t *rapid.T) {
 				_, _ = g.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: job(t), Terminate: rapid.Bool().Draw(t, "kill")}}})
 			},
+			"cancel task": func(t *rapid.T) {
+				op := &journalv1.Cancel{Job: job(t), Index: new(rapid.Uint64Range(0, 1).Draw(t, "index")), Terminate: rapid.Bool().Draw(t, "kill"), KeepReasons: true}
+				_, _ = g.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
+			},
 			"release": func(t *rapid.T) {
-				id := job(t)
+				id := withRanks(t)
 				j := g.st.Job(id)
 				_, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: id, Attempt: j.MultiNode().Attempt}}})
 				if held := err == nil; held && g.st.Job(id).MultiNode().Phase == MultiNodeHeld {
@@ -305,7 +357,7 @@ func TestMultiNodeJobs(t *testing.T) {
 				}
 			},
 			"note": func(t *rapid.T) {
-				id, ms := job(t), rapid.Int64Range(1, 1000).Draw(t, "ms")
+				id, ms := withRanks(t), rapid.Int64Range(1, 1000).Draw(t, "ms")
 				was := *g.st.Job(id).MultiNode()
 				_, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: id, Attempt: was.Attempt, PassedMs: ms}}})
 				now := *g.st.Job(id).MultiNode()
@@ -356,6 +408,14 @@ func TestMultiNodeJobs(t *testing.T) {
 		}
 		if !bytes.Equal(write(t, g.st.Freeze()), write(t, twin.Freeze())) {
 			t.Fatal("the same entries end in another state")
+		}
+		for len(g.st.EndedJobs()) > 0 {
+			if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: []uint64{g.st.EndedJobs()[0]}, Delete: true}}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if g.st.Jobs() > 0 {
+			t.Fatalf("jobs %v have outlasted their sweeps", g.st.JobIDs())
 		}
 	})
 }
@@ -430,7 +490,7 @@ func (g *multiNodeWorld) finish(names []string) {
 		}
 		g.judge()
 		for _, id := range g.st.JobIDs() {
-			if j := g.st.Job(id); j.MultiNode().Phase == MultiNodeWaiting && len(g.held) == 0 {
+			if j := g.st.Job(id); !j.Array && j.MultiNode().Phase == MultiNodeWaiting && len(g.held) == 0 {
 				if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id}}}); err != nil {
 					g.t.Fatal(err)
 				}

@@ -79,7 +79,11 @@ func (t *QuotaTable) add(j *Job, amounts quotaAmounts, n int64) {
 }
 
 // countJob adds n to the number of jobs that have not ended, of which the job is one.
-func (t *QuotaTable) countJob(j *Job, n int) { t.add(j, quotaAmounts{QuotaJobs: 1}, int64(n)) }
+func (t *QuotaTable) countJob(j *Job, n int) {
+	if !j.IsPointJob() {
+		t.add(j, quotaAmounts{QuotaJobs: 1}, int64(n))
+	}
+}
 
 // countSlots counts n more slots of a lease. A slot whose task waits for a permit counts too: it
 // starts without another grant.

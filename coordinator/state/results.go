@@ -403,10 +403,7 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 				continue
 			}
 			c, k, _ := j.writableRecord(j.checkpointIndex(i))
-			if c.checkpoints == nil {
-				c.checkpoints = map[uint16]checkpoint{}
-			}
-			c.checkpoints[k] = v
+			c.setCheckpoint(k, v)
 			if took > 0 {
 				j.timedSaves++
 				j.savingMS += took

@@ -48,10 +48,7 @@ func copyDetails(j *Job, i uint64, from *Job, index uint64) {
 		c.addDeviceUse(k, u)
 	}
 	if v, ok := src.checkpoints[at]; ok {
-		if c.checkpoints == nil {
-			c.checkpoints = map[uint16]checkpoint{}
-		}
-		c.checkpoints[k] = v
+		c.setCheckpoint(k, v)
 	}
 }
 

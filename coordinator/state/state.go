@@ -84,6 +84,7 @@ type State struct {
 	lifecycle jobLifecycle
 	results   resultRecorder
 	nodes     nodeLifecycle
+	points    pointJobs
 
 	preemptions Preemptions
 }
@@ -106,6 +107,7 @@ func New() *State {
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
+	s.points = pointJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.quotas.nodeSizes = nodeSizeCache{workers: &s.workers, queues: s.queues}
 	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
 	return s
@@ -136,6 +138,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	s.step.now = max(s.step.now, e.GetTimeMs())
 	s.step.events.beginEntry(s.step.now)
 	r, err := s.apply(e)
+	s.points.finishEntry()
 	for _, j := range s.jobs.changing {
 		s.step.events.recordJobState(j)
 	}
@@ -302,7 +305,7 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	w := s.WorkerByNode(op.GetNodeId())
 	j := s.jobs.byID[op.GetJob()]
-	if w == nil || j == nil || j.terminal || j.multiNode != nil || w.Status != NodeReady {
+	if w == nil || j == nil || j.terminal || j.Spec.GetMultiNode() != nil || w.Status != NodeReady {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
 	}
 	if j.Place.NeedsUpgrade(w) {
@@ -600,7 +603,7 @@ func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
-		s.definitions.check,
+		s.definitions.check, s.points.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.pools.check(s.leases.byID) },
@@ -726,6 +729,9 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	c, r := j.recordOf(i)
 	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), StatusReason: j.taskStatusReason(i, &r), Saved: j.checkpointOf(i).proto()}
 	p.Terminated = j.isTaskTerminated(i, p.GetStatusReason())
+	if rank, ok := s.PointRank(j, i); ok {
+		p.PointJob, p.PointRank = strconv.FormatUint(rank.Job, 10), rank.Index
+	}
 	if c == nil || r.phase() == phaseNone {
 		return p
 	}
@@ -750,6 +756,18 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	return p
 }
 
+// PointRank returns, for a task of a sweep of multi-node jobs, the rank whose attempts, result and log it shows.
+// false: it has no point job. That of a reused result may have been purged.
+func (s *State) PointRank(j *Job, i uint64) (rank TaskRef, ok bool) { return s.jobs.pointRank(j, i) }
+
+// LivePointJob returns the point job of task i if that has not ended, and else nil.
+func (s *State) LivePointJob(j *Job, i uint64) *Job {
+	if j.points == nil || !j.points.live.Contains(i) {
+		return nil
+	}
+	return s.jobs.byID[j.points.jobs[i]]
+}
+
 // describeReuse adds where a reused result comes from to a task that has its attempts.
 func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
 	last := p.GetAttempts()[len(p.GetAttempts())-1]
@@ -766,6 +784,9 @@ func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
 // one whose result it reuses. number is that of the last checkpoint that belongs to the result if that task
 // has run again since, and else 0.
 func (s *State) CheckpointOf(j *Job, i uint64) (task TaskRef, number uint64) {
+	if at := j.Spec.GetSweepPoint(); at != nil {
+		return TaskRef{at.GetJob(), at.GetIndex()}, 0
+	}
 	made, ok := j.RanBy(i)
 	if !ok || !j.TakenOver(i) {
 		return TaskRef{j.ID, i}, 0

@@ -83,18 +83,27 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 // one.
 func checkMultiNodeSubmit(jobs *jobTable, op *journalv1.Submit) error {
 	m := op.GetSpec().GetMultiNode()
+	isSweep := sharding.IsMultiNodeSweep(op.GetSpec())
+	if op.GetSpec().GetSweepPoint() != nil {
+		return fmt.Errorf("%w: sweep_point is set by the coordinator only", ErrInvalid)
+	}
+	if isSweep && (!op.GetMultiNodeSweep() || !op.GetArray() || op.GetSize() > sharding.MaxMultiNodePoints) {
+		return fmt.Errorf("%w: a sweep of multi-node jobs is an array of at most %d points, and this has %d", ErrInvalid, sharding.MaxMultiNodePoints, op.GetSize())
+	}
 	if m != nil {
 		if err := sharding.CheckRanks(op.GetSpec()); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
-		if n := sharding.Ranks(m); op.GetSize() != n || op.GetArray() {
+		if n := sharding.Ranks(m); !isSweep && (op.GetSize() != n || op.GetArray()) {
 			return fmt.Errorf("%w: size %d of a multi-node job with %d ranks (array %v)", ErrInvalid, op.GetSize(), n, op.GetArray())
 		}
 	}
 	for i, d := range op.GetDependsOn() {
 		dep := jobs.byID[d.GetJob()]
 		switch {
-		case m != nil && (d.GetJob() == 0 || d.GetType() == nToN):
+		case dep != nil && dep.IsPointJob():
+			return fmt.Errorf("dependsOn[%d]: %w", i, errPointJob(dep))
+		case m != nil && !isSweep && (d.GetJob() == 0 || d.GetType() == nToN):
 			return fmt.Errorf("dependsOn[%d]: %w: the ranks of a multi-node job start together: it can wait for whole jobs only", i, ErrInvalid)
 		case dep != nil && dep.multiNode != nil && (d.GetType() == nToN || d.Index != nil):
 			return fmt.Errorf("dependsOn[%d]: %w: job %d is a multi-node job: wait for it as a whole", i, ErrInvalid, dep.ID)
@@ -106,7 +115,8 @@ func checkMultiNodeSubmit(jobs *jobTable, op *journalv1.Submit) error {
 // reuseResults copies the records of tasks that succeeded in an earlier job, which can be
 // purged then. A task that has not succeeded there any more, because the job was run again
 // since the client planned this one, is left to run.
-func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
+func reuseResults(jobs *jobTable, j *Job, r *journalv1.Reuse, origins bool) {
+	from := jobs.byID[r.GetFromJob()]
 	if !mayReuse(j, from, r) {
 		return
 	}
@@ -136,14 +146,10 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 		if origins {
 			j.addOrigin(i, from, o, old.phase() != phaseReused)
 		}
-		if src != nil && src.output != nil {
-			c.setOutput(n, src.output[o&(chunkLen-1)])
+		if rank, ok := jobs.pointRank(from, o); ok {
+			j.points.reused[i] = rank
 		}
-		if src != nil && src.stored != nil {
-			if at, ok := src.stored[uint16(o&(chunkLen-1))]; ok {
-				c.setStored(n, at)
-			}
-		}
+		c.copyOutput(n, src, uint16(o&(chunkLen-1)))
 		v := math.NaN()
 		if len(r.GetMetric()) > 0 {
 			v = r.GetMetric()[o-r.GetFromFirst()]
@@ -161,7 +167,7 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 // ranks of another, or none.
 func mayReuse(j, from *Job, r *journalv1.Reuse) bool {
 	if j.multiNode == nil && from.multiNode == nil {
-		return true
+		return (j.points == nil) == (from.points == nil)
 	}
 	return j.multiNode != nil && from.multiNode != nil && from.allSucceeded() && j.Size == from.Size &&
 		r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size

@@ -48,6 +48,14 @@ func (t *taskRecords) attemptOf(i uint64) uint16 {
 	return 0
 }
 
+// metricOf is the value of the job's metric that task i has reported; NaN: none.
+func (t *taskRecords) metricOf(i uint64) float64 {
+	if c := t.chunks[i>>chunkBits]; c != nil && c.metric != nil {
+		return c.metric[i&(chunkLen-1)]
+	}
+	return math.NaN()
+}
+
 // allAtAttempt says whether the next attempt of every task of the set is the given one. Its cost
 // depends on the number of records.
 func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {

@@ -448,7 +448,7 @@ func FailureText(exit *int32, reason, statusReason string) string {
 
 // Noun returns the word for a task of this job: point, shard, record, rank or task.
 func Noun(spec *volleyv1.JobSpec) string {
-	if spec.GetMultiNode() != nil {
+	if spec.GetMultiNode() != nil && spec.GetSpace() == nil {
 		return "rank"
 	}
 	switch k := spec.GetSpace().GetKind().(type) {

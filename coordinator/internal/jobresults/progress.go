@@ -91,7 +91,7 @@ func ReadProgress(ctx context.Context, eng request.Engine, jobs []*Progress, wit
 	}
 	for _, j := range jobs {
 		j.Done, j.InProgress, j.Repeated, j.Kept, j.Failed = new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set)
-		if j.Spec.GetMultiNode() != nil {
+		if sharding.TasksAreRanks(j.Spec) {
 			switch {
 			case j.Succeeded && j.Foreign:
 				j.Kept.AddRange(0, j.Size)

@@ -166,14 +166,16 @@ func ResolveCheckpoint(ctx context.Context, eng request.Engine, spec *volleyv1.J
 			refused = request.Invalid("checkpoint.from: job %d has no checkpoints", job)
 		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):
 			refused = request.Invalid("checkpoint.from: this job and job %d must both be multi-node jobs, or neither: their checkpoints cover all ranks together", job)
-		case task && spec.GetMultiNode() != nil:
+		case task && j.MultiNode() != nil:
 			refused = request.Invalid("checkpoint.from: ranks save together: name the job, %d", job)
+		case !task && j.Array && sharding.TasksAreRanks(spec):
+			refused = request.Invalid("checkpoint.from: job %d is a sweep: name one of its tasks, as in %[1]d:0", job)
 		case task && index >= j.Size:
 			refused = request.Invalid("checkpoint.from: job %d has %d tasks, there is no index %d", job, j.Size, index)
 		case numbered && !task && j.Array:
 			refused = request.Invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
 		}
-		o.job, o.shared, o.size = job, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
+		o.job, o.shared, o.size = job, task || !j.Array, j.Size
 		if refused == nil {
 			o.locate(st, j, index)
 		}

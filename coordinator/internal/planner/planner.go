@@ -190,7 +190,7 @@ func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 	}
 	same, size := slices.IndexFunc(before, now.isWorkOf), now.Size()
 	switch {
-	case now.Spec.GetMultiNode() != nil: // done as a whole or not at all
+	case sharding.TasksAreRanks(now.Spec): // done as a whole or not at all
 		if same < 0 {
 			out.response.Changed = size
 			return nil
@@ -553,7 +553,7 @@ func (pl *Planner) dropOverwritten(ctx context.Context, p *plan, now *comparison
 			continue
 		}
 		newest = max(newest, e.runs[0].job)
-		if !now.writesSameFilesAs(now.earlier[e.runs[0].job]) || now.Spec.GetMultiNode() != nil || now.Size() > pl.MaxPoints || e.size > left {
+		if !now.writesSameFilesAs(now.earlier[e.runs[0].job]) || sharding.TasksAreRanks(now.Spec) || now.Size() > pl.MaxPoints || e.size > left {
 			continue
 		}
 		left -= e.size

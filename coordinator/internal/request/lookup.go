@@ -38,7 +38,7 @@ func ViewJob(ctx context.Context, eng Engine, id string, f func(st *state.State,
 			err = status.Errorf(codes.NotFound, "job %d has %s: there is no %s %d", job, describeTasks(j), indexNoun(j), index)
 			return
 		}
-		if j.Spec.GetMultiNode() == nil && strings.Contains(id, "#") {
+		if j.MultiNode() == nil && strings.Contains(id, "#") {
 			err = status.Errorf(codes.NotFound, "job %d is not a multi-node job, so it has no ranks: its tasks are %d:0, %d:1, …", job, job, job)
 			return
 		}
@@ -123,7 +123,7 @@ func FormatID(job uint64) string { return strconv.FormatUint(job, 10) }
 
 // indexNoun returns "rank" or "index", for error messages.
 func indexNoun(j *state.Job) string {
-	if j.Spec.GetMultiNode() != nil {
+	if j.MultiNode() != nil {
 		return "rank"
 	}
 	return "index"
@@ -131,7 +131,7 @@ func indexNoun(j *state.Job) string {
 
 // TaskNoun returns "rank" or "task", for error messages.
 func TaskNoun(j *state.Job) string {
-	if j.Spec.GetMultiNode() != nil {
+	if j.MultiNode() != nil {
 		return "rank"
 	}
 	return "task"
@@ -140,7 +140,7 @@ func TaskNoun(j *state.Job) string {
 // describeTasks says which tasks the job has, for error messages.
 func describeTasks(j *state.Job) string {
 	switch {
-	case j.Spec.GetMultiNode() != nil && j.Size > 1:
+	case j.MultiNode() != nil && j.Size > 1:
 		return fmt.Sprintf("the ranks 0 to %d", j.Size-1)
 	case j.Size == 1:
 		return "1 task, 0"

@@ -267,7 +267,7 @@ func (j definedJob) lookupVariable(name string) (string, error) {
 
 func countTasks(spec *volleyv1.JobSpec) (uint64, error) {
 	switch space := spec.GetSpace(); {
-	case spec.GetMultiNode() != nil:
+	case sharding.TasksAreRanks(spec):
 		return sharding.Ranks(spec.GetMultiNode()), nil
 	case space.GetSweep() != nil:
 		points, err := sharding.NewSpace(space.GetSweep())

@@ -98,7 +98,7 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
-		key: "multiNode", typ: "mapping", doc: "Processes on several nodes that start and end together, for MPI and distributed training. Not with sweep, map, array or concurrency.",
+		key: "multiNode", typ: "mapping", doc: "Processes on several nodes that start and end together, for MPI and distributed training. With sweep, each point is such a job. Not with map or array.",
 		example: "multiNode: {nodes: 4, ranksPerNode: 8}", read: readMultiNode,
 	},
 	{

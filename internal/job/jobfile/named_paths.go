@@ -116,7 +116,7 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 
 // addTextsOfTasks adds the paths of each task of an array or a sweep; false: there are too many, or it is a map.
 func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
-	if pn.spec.GetSpace().GetMap() != nil || pn.spec.GetMultiNode() != nil || size > maxNamingTasks {
+	if pn.spec.GetSpace().GetMap() != nil || sharding.TasksAreRanks(pn.spec) || size > maxNamingTasks {
 		return false
 	}
 	var space *sharding.Space
@@ -148,7 +148,7 @@ func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
 			return false
 		}
 		builtin := func(name string) (string, bool) {
-			if name == "index" {
+			if name == "index" && pn.spec.GetMultiNode() == nil {
 				return strconv.FormatUint(i, 10), true
 			}
 			return "*", true

@@ -19,7 +19,7 @@ type formatted struct {
 	// spec follows the colon.
 	spec string
 	// whyText is a hint, if the braces stay text although name and spec are valid.
-	whyText string
+	whyText             string
 	isValid, makesWords bool
 }
 

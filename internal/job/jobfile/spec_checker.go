@@ -34,6 +34,9 @@ func (c *specChecker) check() {
 	for i, e := range c.root.entries {
 		switch e.key.text {
 		case "sweep", "map", "array", "multiNode":
+			if e.key.text == "multiNode" && c.root.entry("sweep") != nil {
+				continue // each point is a multi-node job
+			}
 			if first != nil {
 				c.errorf(e.key, e.key.text, "keep one of them", "%s and %s are mutually exclusive", first.key.text, e.key.text)
 			}
@@ -44,8 +47,9 @@ func (c *specChecker) check() {
 	if !array {
 		c.checkNotArray(first != nil)
 	}
-	if first != nil && !array {
-		c.checkMultiNode(first.val)
+	if n := c.root.get("multiNode"); n != nil && (!array || first.key.text == "sweep") {
+		c.checkKeysOfRanks()
+		c.checkMultiNode(n)
 	}
 }
 
@@ -154,6 +158,16 @@ func (c *specChecker) checkNotArray(multiNode bool) {
 			c.errorf(t, indexPath("dependsOn", i)+".type", hint, "%s applies only to array jobs, but this is %s", fmt.Sprintf("%q", t.text), what)
 		}
 	}
+	if !multiNode {
+		c.checkNoAutoGPU(what)
+	}
+	if limit := c.root.entry("concurrency"); limit != nil && multiNode {
+		c.errorf(limit.key, "concurrency", "remove it", "concurrency applies only to array jobs: the ranks of a multi-node job start together")
+	}
+}
+
+// checkNoAutoGPU reports `gpu: auto` in a job that is what.
+func (c *specChecker) checkNoAutoGPU(what string) {
 	if g := c.spec.GetResources().GetGpuRequest(); g.GetAuto() {
 		n := c.root.get("resources").get("gpu")
 		if share := n.get("share"); share != nil {
@@ -161,18 +175,20 @@ func (c *specChecker) checkNotArray(multiNode bool) {
 		}
 		c.errorf(n, "resources.gpu", "write a share such as `gpu: 0.25`; `auto` learns it from the first tasks of an array", "`gpu: auto` applies only to array jobs, but this is %s", what)
 	}
-	if limit := c.root.entry("concurrency"); limit != nil && multiNode {
-		c.errorf(limit.key, "concurrency", "remove it", "concurrency applies only to array jobs: the ranks of a multi-node job start together")
-	}
-	if e := c.root.get("checkpoint").entry("every"); e != nil && multiNode {
+}
+
+// checkKeysOfRanks reports keys that do not apply to ranks.
+func (c *specChecker) checkKeysOfRanks() {
+	c.checkNoAutoGPU("a multi-node job")
+	if e := c.root.get("checkpoint").entry("every"); e != nil {
 		c.errorf(e.key, "checkpoint.every", "remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
-		if e := c.root.get("checkpoint").entry(key); e != nil && multiNode {
+		if e := c.root.get("checkpoint").entry(key); e != nil {
 			c.errorf(e.key, "checkpoint."+key, "remove it, and call `volley checkpoint commit` in each rank", "checkpoint.%s does not apply to multi-node jobs: their ranks decide when to save", key)
 		}
 	}
-	if l := c.root.entry("limits"); l != nil && multiNode {
+	if l := c.root.entry("limits"); l != nil {
 		c.errorf(l.key, "limits", "remove it, and take permits in the program", "limits does not apply to multi-node jobs: their ranks start together")
 	}
 }
