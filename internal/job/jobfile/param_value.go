@@ -52,7 +52,7 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 		return readParamNumber(d, n, path)
 	case kindNull:
 		if n.text != "" {
-			return nullValue(), true
+			return sharding.JSONValue("null").Proto(), true
 		}
 		d.errorf(n, path, `write "" for empty text, or null`, "%s is empty", path)
 		return nil, false
@@ -67,8 +67,6 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 	text := appendJSON(nil, d, n, path)
 	return sharding.JSONValue(string(text)).Proto(), len(d.errors) == before
 }
-
-func nullValue() *volleyv1.Value { return sharding.JSONValue("null").Proto() }
 
 func readParamNumber(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 	written := plainDecimal(n.text)

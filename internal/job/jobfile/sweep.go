@@ -185,6 +185,11 @@ func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		d.errorf(n, path, "", "%s is empty: an empty sweep does nothing", path)
 		return
 	}
+	readListedPoints(d, n, path, s, false)
+}
+
+// readListedPoints reads a list of points into a table. Without keepNulls, null is an absent cell.
+func readListedPoints(d *decoder, n *node, path string, s *volleyv1.Sweep, keepNulls bool) {
 	t := &tableBuilder{}
 	for i, it := range n.items {
 		at := indexPath(path, i)
@@ -197,7 +202,7 @@ func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			if !checkParamName(d, e.key, keyPath(at, e.key.text)) {
 				continue
 			}
-			if e.val.kind == kindNull {
+			if e.val.kind == kindNull && (!keepNulls || e.val.text == "") {
 				continue // an absent cell
 			}
 			if v, ok := readParamValue(d, e.val, keyPath(at, e.key.text)); ok && !t.set(row, e.key.text, v) {

@@ -23,8 +23,10 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 	templates.checkAll(root)
 	templates.warnOfUnused(root, sw)
 	warnOfCaseClashes(r, root, sc.params)
-	if slices.ContainsFunc(templates.formats, func(use formatUse) bool { return use.format.MakesWords() }) {
-		keepListedNulls(root, sw.GetTable())
+	makesWords := func(use formatUse) bool { return use.format.MakesWords() }
+	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_LIST && slices.ContainsFunc(templates.formats, makesWords) {
+		// Hydra must be told of nulls. In other jobs they stay absent cells, so that points keep their identities.
+		readListedPoints(&decoder{}, root.get("sweep").get("points"), "sweep.points", sw, true)
 	}
 	space, err := sharding.NewSpace(sw)
 	if err != nil {
@@ -50,22 +52,6 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 	proto.Reset(sw)
 	sw.Sampler, sw.Table = volleyv1.Sampler_SAMPLER_LIST, rows
 	return size
-}
-
-// keepListedNulls makes values of the nulls in `points`: Hydra must be told of them. In a job without a
-// format that makes words they are absent cells, as in the releases, so that points keep their identities.
-func keepListedNulls(root *node, table *volleyv1.Table) {
-	names := table.GetHeaders()
-	if len(names) == 0 {
-		names = table.GetColumns()
-	}
-	for row, point := range listItems(root.get("sweep").get("points")) {
-		for _, e := range point.entries {
-			if column := slices.Index(names, e.key.text); column >= 0 && e.val.kind == kindNull && e.val.text != "" {
-				table.Cells[row*len(names)+column] = nullValue()
-			}
-		}
-	}
 }
 
 func warnOfIdleCondition(r *report, root *node, w *sharding.Error) {
