@@ -218,10 +218,13 @@ func firstFailedRecords(ctx context.Context, s *session, job *volleyv1.Job) (lis
 
 // taskFiles describes where a job's tasks have left files, or is empty if there are none.
 func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
-	if s.embedded != nil {
+	if s.embedded != nil && !job.GetMultiNodeSweep() {
 		return localFiles(ctx, s, job)
 	}
 	d, err := s.Job(ctx, client.ChildRef(job, 0))
+	if s.embedded != nil && s.embedded.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
+		return ""
+	}
 	dir, attempts := d.GetChild().GetWorkdir(), d.GetChild().GetAttempts()
 	switch {
 	case err != nil || dir == "" || len(attempts) == 0:
