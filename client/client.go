@@ -85,6 +85,7 @@ type Client struct {
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
+	outputs      volleyv1.OutputServiceClient
 	definitions  volleyv1.DefinitionServiceClient
 	tags         volleyv1.TagServiceClient
 	events       volleyv1.EventServiceClient
@@ -118,6 +119,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
+	c.outputs = volleyv1.NewOutputServiceClient(conn)
 	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
@@ -487,6 +489,28 @@ func (c *Client) ReadBlob(ctx context.Context, digest []byte, w io.Writer) error
 		return nil
 	}
 	return c.wrap(ctx, "read blob", err)
+}
+
+// ReadOutput writes the content of one of a job's outputs to w. digest is from Child.files, and is verified at the
+// end. It survives a restart of the coordinator.
+func (c *Client) ReadOutput(ctx context.Context, job string, digest []byte, w io.Writer) error {
+	op, hash, offset := "read an output of job "+job, sha256.New(), int64(0)
+	for m, err := range resumableStream(ctx, c, op, func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ReadOutputResponse], error) {
+		return c.outputs.ReadOutput(ctx, &volleyv1.ReadOutputRequest{JobId: job, Digest: digest, Offset: offset})
+	}, func(*volleyv1.ReadOutputResponse) bool { return true }) {
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(m.GetData()); err != nil {
+			return err
+		}
+		hash.Write(m.GetData())
+		offset += int64(len(m.GetData()))
+	}
+	if !slices.Equal(hash.Sum(nil), digest) {
+		return fmt.Errorf("%s: its content is damaged", op)
+	}
+	return nil
 }
 
 // StoreImage stores the layers that the coordinator lacks of an image without a repository. A job with

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
@@ -62,11 +63,17 @@ func collectBlobs(ctx context.Context, eng *engine.Engine, blobs *api.BlobServic
 // missingBlobsInterval is how often fetchMissingBlobsLoop runs.
 const missingBlobsInterval = 30 * time.Second
 
+// missingOutputsRounds is after how many of its rounds it looks for outputs too, which means reading results.
+const missingOutputsRounds = 10
+
 // fetchMissingBlobsLoop fetches blobs that were stored while this coordinator
 // was disconnected, until ctx ends.
-func fetchMissingBlobsLoop(ctx context.Context, blobs *api.BlobService, replicator *blob.Replicator, log *slog.Logger) {
-	for {
+func fetchMissingBlobsLoop(ctx context.Context, eng *engine.Engine, blobs *api.BlobService, replicator *blob.Replicator, log *slog.Logger) {
+	for round := 0; ; round++ {
 		named, err := blobs.Referenced(ctx)
+		if err == nil && round%missingOutputsRounds == 1 { // in the first, it has not caught up with the journal
+			_, err = jobresults.AddOutputFiles(ctx, eng, blobs, named)
+		}
 		n := 0
 		if err == nil {
 			n, err = replicator.FetchMissing(ctx, named)

@@ -291,7 +291,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	if c.Cluster != nil {
 		s.running.Go(func() { s.pauses.watch(run) })
 		s.running.Go(func() { s.peers.handOverWhenFullLoop(run) })
-		s.running.Go(func() { fetchMissingBlobsLoop(run, s.api.Blobs, s.blobs, c.Logger) })
+		s.running.Go(func() { fetchMissingBlobsLoop(run, s.engine, s.api.Blobs, s.blobs, c.Logger) })
 		s.running.Go(func() {
 			a := &admission{peers: s.peers, seeds: c.Cluster.Seeds, gossip: s.gossip, log: c.Logger}
 			if err := a.run(run); err != nil {

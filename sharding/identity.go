@@ -31,7 +31,8 @@ const (
 // run line as templates, the environment of the job, the working directory if
 // the job names one (its tasks leave their work there), the declared inputs by
 // path and content, the ranks, whether it is a warm program, the checkpoint of
-// another job that it starts from, and its container image. It does not cover how tasks run: queue, resources, retries, limits.
+// another job that it starts from, its container image, and the names of its outputs.
+// It does not cover how tasks run: queue, resources, retries, limits.
 func JobIdentity(spec *volleyv1.JobSpec) ID { return truncateToID(jobDigest(spec)) }
 
 func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
@@ -63,6 +64,7 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	} else if m.GetServe() {
 		b = append(b, 's')
 	}
+	b = appendOutputs(b, spec)
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)
 	}
@@ -263,10 +265,13 @@ func LargeDigest(name string, info fs.FileInfo) []byte {
 
 // TracksRecords reports whether the records of a map with Map.data succeed, fail and are reused one by one,
 // even in shards. If not, a shard stays whole and in its place: the job reads its position, which may name the
-// files that it writes; or a checkpoint or a dependency belongs to it.
+// files that it writes; or outputs, a checkpoint or a dependency belongs to it.
 func TracksRecords(spec *volleyv1.JobSpec) bool {
 	use := PlaceUseOf(spec)
 	if spec.GetSpace().GetMap().GetData() == nil || use.GetIndex() || use.GetSize() || use.GetFirst() || spec.GetCheckpoint() != nil {
+		return false
+	}
+	if spec.GetOutputs() != nil && !HasRecordOutputs(spec) {
 		return false
 	}
 	for _, d := range spec.GetDependsOn() {

@@ -141,7 +141,7 @@ func RenamePlaceholders(spec *volleyv1.JobSpec, newNames map[string]string) (fou
 }
 
 // Templates iterates over the texts of a job and of its node groups in which braces are
-// placeholders: the words of commands, shell scripts, and the values of variables.
+// placeholders: the words of commands, shell scripts, the values of variables, and outputs.
 func Templates(spec *volleyv1.JobSpec) iter.Seq[*string] {
 	return func(yield func(*string) bool) {
 		program := func(command []string, run *string, env []*volleyv1.EnvVar) bool {
@@ -161,6 +161,9 @@ func Templates(spec *volleyv1.JobSpec) iter.Seq[*string] {
 			return true
 		}
 		if spec == nil || !program(spec.GetCommand(), &spec.Run, spec.GetEnv()) {
+			return
+		}
+		if o := spec.GetOutputs(); o != nil && !program(o.GetFiles(), &o.To, nil) {
 			return
 		}
 		for _, g := range spec.GetMultiNode().GetGroups() {
@@ -191,5 +194,6 @@ func hasWrittenNameOrNull(p *volleyv1.Param) bool {
 // tasks of a job other arguments or variables.
 func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
+		spec.GetOutputs() != nil || hasRelativeColumns(spec) ||
 		spec.GetSweepPoint() != nil || IsMultiNodeSweep(spec) || slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenNameOrNull)
 }

@@ -232,6 +232,7 @@ func (a *Agent) openProcesses() error {
 			ClusterID:         a.link.clusterID,
 			AwaitClusterID:    a.link.awaitClusterID,
 			ReadBlob:          a.link.readBlob,
+			PutOutput:         a.link.putOutput,
 			AskUnneeded:       a.link.askUnneeded,
 			MachineEnd:        a.machine.nearEnd.Load,
 			Exec:              a.execOnNode,
@@ -543,6 +544,9 @@ func (a *Agent) Close() error {
 	a.closeOnce.Do(func() {
 		a.peers.close()
 		a.stopRescues()
+		if a.procs != nil {
+			a.procs.StopSavingOutputs()
+		}
 		a.sched.closeSlots()
 		a.permits.close()
 		a.sched.slotsWG.Wait()

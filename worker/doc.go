@@ -74,8 +74,8 @@
 // beside it do not count.
 //
 // What the task writes to results.json or to VOLLEY_SOCKET becomes its output, at most 64 KiB. In a shared
-// working directory, results.json is read only for a job with one task. Invalid or larger output is left
-// out, and the reason says so. The outcome depends only on the process and its devices.
+// working directory, VOLLEY_RESULTS_JSON names a file of the task's own. Invalid or larger output is left
+// out, and the reason says so. The outcome depends only on the process, its devices, and the files in `outputs`.
 //
 // Of each of its two streams, Config.MaxOutputBytes are kept: the beginning and the end of a longer one,
 // with a line between them that says what is missing. The task keeps running.

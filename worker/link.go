@@ -103,6 +103,30 @@ func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) e
 	}
 }
 
+// putOutput stores the content of an output with the coordinator; it waits for a connection.
+func (k *link) putOutput(ctx context.Context, digest []byte, content io.Reader) error {
+	var s *session
+	if err := k.mu.await(ctx, func() bool { s = k.session; return s != nil }); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := s.outputs.PutOutput(ctx)
+	if err != nil {
+		return err
+	}
+	for buf := make([]byte, 64<<10); ; digest = nil {
+		n, readErr := content.Read(buf)
+		if readErr != nil && !errors.Is(readErr, io.EOF) {
+			return readErr
+		}
+		if err := stream.Send(&volleyv1.PutOutputRequest{Digest: digest, Data: buf[:n]}); err != nil || readErr != nil {
+			_, err = stream.CloseAndRecv() // it has the cause of a failed Send
+			return err
+		}
+	}
+}
+
 // askUnneeded asks the coordinator which of the jobs it has forgotten. It does nothing without a session,
 // or while the previous question is still unsent.
 func (k *link) askUnneeded(jobs []uint64) {

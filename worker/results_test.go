@@ -18,7 +18,7 @@ func TestSharedResults(t *testing.T) {
 		run  string
 		want string
 	}{
-		{"echo '{\"a\": 1}' > results.json", `results.json is not read in a workdir that tasks share: write a line {"result": {…}} to the socket VOLLEY_SOCKET`},
+		{"echo '{\"a\": 1}' > results.json", `results.json is not read in a workdir that tasks share: write to the file $VOLLEY_RESULTS_JSON`},
 		{"true", ""},
 	} {
 		dir := t.TempDir()

@@ -31,14 +31,15 @@ var errSilent = errors.New("the lease has expired")
 
 // session is one stream to the coordinator.
 type session struct {
-	stream volleyv1.WorkerService_ConnectClient
-	blobs  volleyv1.BlobServiceClient
-	cancel context.CancelFunc
-	ttl    time.Duration // of the worker's lease
-	heard  atomic.Int64  // clock.Moment of the coordinator's last message
-	checks chan struct{} // wakes checkLoop
-	ended  chan struct{} // closed when the stream has ended
-	log    *logs.Server
+	stream  volleyv1.WorkerService_ConnectClient
+	blobs   volleyv1.BlobServiceClient
+	outputs volleyv1.OutputServiceClient
+	cancel  context.CancelFunc
+	ttl     time.Duration // of the worker's lease
+	heard   atomic.Int64  // clock.Moment of the coordinator's last message
+	checks  chan struct{} // wakes checkLoop
+	ended   chan struct{} // closed when the stream has ended
+	log     *logs.Server
 	// lacksGPUNumbers: its Hello had no knows_gpu_numbers. It is set before the session is shared.
 	lacksGPUNumbers bool
 	imageSupport    *volleyv1.ImageSupport // of its Hello, set likewise
@@ -61,6 +62,7 @@ func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_Con
 	s := &session{
 		stream:   stream,
 		blobs:    volleyv1.NewBlobServiceClient(conn),
+		outputs:  volleyv1.NewOutputServiceClient(conn),
 		cancel:   cancel,
 		wakeup:   make(chan struct{}, 1),
 		probes:   make(chan struct{}, 1),

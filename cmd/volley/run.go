@@ -309,8 +309,9 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		fmt.Fprintf(r.messages, "job %s was interrupted by the command that started it, %s: this run resumes from there\n", id, doneText(job))
 		return true, nil
 	}
+	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
 	ctx = context.WithoutCancel(ctx)
-	if err := r.printResult(ctx, job); err != nil {
+	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
 		return false, err
 	}
 	if !r.options.from.isFile() && !r.job.Array && !job.MultiNode {

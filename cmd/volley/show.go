@@ -450,6 +450,7 @@ func addTaskFacts(f *facts, c *volleyv1.Child) {
 		f.add("recorded", "checkpoint %d, of %s", v.Number, render.Time(v.At))
 	}
 	f.add("output", "%s", render.Params(c.Output))
+	f.add("outputs", "%s", outputNames(c))
 	addWorkdirFacts(f, c.Attempts)
 	if c.State == volleyv1.JobState_JOB_STATE_FAILED {
 		f.add("reason", "%s", render.Clean(reasonCell(c)))

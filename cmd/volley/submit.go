@@ -128,6 +128,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if len(submitted) > 0 && refusal != nil {
 		fmt.Fprintf(a.err, "%d of %d jobs are submitted; with --key, repeating a command submits only the rest\n", len(submitted), len(jobs))
 	}
+	for _, j := range submitted {
+		err = cmp.Or(err, restoreOutputs(ctx, a, s, j.Response.GetJob(), j.Spec))
+	}
 	return cmp.Or(refusal, err)
 }
 

@@ -88,6 +88,19 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	}
 	digest := m.GetDigest()
 	existed, _ := s.store.Has(digest) // Create reports a bad digest
+	if err := receiveBlob(s, digest, m, stream.Recv); err != nil {
+		return err
+	}
+	who := request.RightsOf(stream.Context())
+	s.guard.allowBlobs(who, digest)
+	if err := s.receipts.write(stream.Context(), who, digest, existed); err != nil {
+		return request.ToStatus(err)
+	}
+	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
+}
+
+// receiveBlob stores the data of m and of the messages after it.
+func receiveBlob[M interface{ GetData() []byte }](s *BlobService, digest []byte, m M, receive func() (M, error)) error {
 	w, err := s.store.Create(digest)
 	if err != nil {
 		return request.ToStatus(err)
@@ -101,7 +114,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 			w.Abort()
 			return request.ToStatus(err)
 		}
-		if m, err = stream.Recv(); errors.Is(err, io.EOF) {
+		if m, err = receive(); errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
@@ -112,12 +125,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if err := w.Commit(); err != nil {
 		return request.ToStatus(err)
 	}
-	who := request.RightsOf(stream.Context())
-	s.guard.allowBlobs(who, digest)
-	if err := s.receipts.write(stream.Context(), who, digest, existed); err != nil {
-		return request.ToStatus(err)
-	}
-	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
+	return nil
 }
 
 // checkInputsStored rejects a job whose files, layers or data set were not uploaded,
@@ -220,16 +228,22 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 	if len(hidden) > 0 {
 		return request.ToStatus(fmt.Errorf("%w: %.32x is not a file of a job that you may read", blob.ErrNotFound, req.GetDigest()))
 	}
-	f, err := s.Open(stream.Context(), req.GetDigest())
+	return s.sendBlob(stream.Context(), req.GetDigest(), 0, func(data []byte) error { return stream.Send(&volleyv1.GetBlobResponse{Data: data}) })
+}
+
+// sendBlob calls send with the parts of a blob from an offset on.
+func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64, send func([]byte) error) error {
+	f, err := s.Open(ctx, digest)
 	if err != nil {
 		return request.ToStatus(err)
 	}
 	defer f.Close()
 	buf := make([]byte, 64<<10)
 	for {
-		n, err := f.Read(buf)
+		n, err := f.ReadAt(buf, offset)
+		offset += int64(n)
 		if n > 0 {
-			if err := stream.Send(&volleyv1.GetBlobResponse{Data: buf[:n]}); err != nil {
+			if err := send(buf[:n]); err != nil {
 				return err
 			}
 		}
@@ -255,6 +269,13 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 	if err != nil {
 		return 0, err
 	}
+	unreportedSince, err := jobresults.AddOutputFiles(ctx, s.engine, s, named)
+	if err != nil {
+		return 0, err
+	}
+	if !unreportedSince.IsZero() && unreportedSince.Before(since) {
+		since = unreportedSince
+	}
 	removed := 0
 	for _, d := range all {
 		if named[string(d)] {
@@ -279,7 +300,7 @@ const jobsPerView = 256
 
 // Referenced returns the digests that the jobs, active definitions and loaded images in this
 // coordinator's state reference. The blobs of a job that is submitted meanwhile are safe, because
-// the submit has just marked them as used.
+// the submit has just marked them as used. Outputs are left to jobresults.AddOutputFiles.
 func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	var ids []uint64
 	var loaded []*volleyv1.Image

@@ -100,6 +100,9 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 			return err
 		}
 		left -= uint64(len(tasks))
+		for _, c := range tasks {
+			r.points.SetDestinations(request.FormatID(r.job), c)
+		}
 		if err := jobresults.SendRows(stream, tasks, r.valued); err != nil {
 			return err
 		}

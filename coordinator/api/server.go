@@ -108,6 +108,7 @@ type Server struct {
 	shares  *shareService
 	limits  *limitService
 	images  *imageService
+	outputs *outputService
 	events  *eventService
 
 	definitions *definitionService
@@ -171,6 +172,7 @@ func New(c Config) *Server {
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
+		outputs: &outputService{engine: c.Engine, blobs: blobs},
 		queues:  &queueService{engine: c.Engine},
 		pools:   &poolService{engine: c.Engine},
 		shares:  &shareService{engine: c.Engine},
@@ -188,6 +190,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterSubmitServiceServer(r, &s.jobs)
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
+	volleyv1.RegisterOutputServiceServer(r, s.outputs)
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterQueueServiceServer(r, s.queues)
 	volleyv1.RegisterPoolServiceServer(r, s.pools)

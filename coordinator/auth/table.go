@@ -68,6 +68,10 @@ var accessRules = map[string]accessRule{
 
 	volleyv1.WorkerService_Connect_FullMethodName: {worker: true, local: true, writes: true},
 
+	// Outputs are part of results, which are not audited one by one either.
+	volleyv1.OutputService_PutOutput_FullMethodName:  {worker: true, local: true},
+	volleyv1.OutputService_ReadOutput_FullMethodName: {minRole: pki.Viewer},
+
 	nodes + "DrainNode":   {minRole: pki.Operator, writes: true},
 	nodes + "ResumeNode":  {minRole: pki.Operator, writes: true},
 	nodes + "PreemptNode": {minRole: pki.Operator, writes: true},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package blob stores the input files of jobs and packed task results in a
+// Package blob stores the input files and outputs of jobs, and packed task results, in a
 // directory of the coordinator, by the SHA-256 of their content.
 //
 // A blob exists completely or not at all: it is written to a temporary file,

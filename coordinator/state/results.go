@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/filelist"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -260,7 +261,7 @@ func recordAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) (*chunk
 	j.taskUS += e.durationUS
 	j.addCost(w, i, e.durationUS)
 	j.noteStart(e.start)
-	if len(e.output) > MaxOutput {
+	if len(filelist.Skip(e.output)) > MaxOutput || len(e.output) > MaxOutput+filelist.MaxBytes {
 		e.output = nil // not that of an earlier attempt either
 	}
 	c.setOutput(k, e.output)

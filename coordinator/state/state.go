@@ -13,7 +13,6 @@ import (
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
-	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -748,7 +747,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 		s.describeReuse(p, j)
 	}
 	if c.output != nil {
-		p.Output = text.Valid(string(c.output[k])) // a worker of an earlier version may have sent any bytes
+		SetResult(p, c.output[k])
 	}
 	if c.metric != nil && !math.IsNaN(c.metric[k]) {
 		p.Metric = &c.metric[k]

@@ -2,7 +2,13 @@
 
 package state
 
-import "hash/crc32"
+import (
+	"hash/crc32"
+
+	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/text"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
 
 // MinMovedOutput is the size in bytes of the smallest output that is moved to a blob. A shorter one
 // takes no more room in the state than its location would.
@@ -25,4 +31,10 @@ func OutputSum(b []byte) uint64 { return uint64(crc32.Checksum(b, castagnoli)) }
 type HeldOutput struct {
 	Job, Index uint64
 	Output     []byte // not to be written to
+}
+
+// SetResult sets the output and the files of a task or record, from its result or row as a worker has reported it.
+func SetResult(c *volleyv1.Child, reported []byte) {
+	c.Files, reported = filelist.Cut(reported)
+	c.Output = text.Valid(string(reported)) // a worker of an earlier version may have sent any bytes
 }

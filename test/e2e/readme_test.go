@@ -29,6 +29,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/jobfile.md", 4, 6},
 		{"docs/maps.md", 4, 8},
 		{"docs/results.md", 1, 4},
+		{"docs/outputs.md", 2, 7},
 		{"docs/limits.md", 1, 9},
 		{"docs/sharing.md", 0, 8},
 		{"docs/troubleshooting.md", 1, 7},

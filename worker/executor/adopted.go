@@ -33,9 +33,9 @@ func (x *Adopted) SameTask(o *Adopted) bool {
 }
 
 // NeedsSlot reports whether there may be more to do for a process that has ended than to report it: saving its
-// last checkpoint, or reading its rows and running the other records of its task.
+// outputs or last checkpoint, or reading its rows and running the other records of its task.
 func (x *Adopted) NeedsSlot(spec *volleyv1.JobSpec) bool {
-	return spec.GetCheckpoint() != nil && x.ownDir && x.Result == nil || spec.GetSpace().GetMap().GetData() != nil
+	return (spec.GetCheckpoint() != nil && x.ownDir || spec.GetOutputs() != nil) && x.Result == nil || spec.GetSpace().GetMap().GetData() != nil
 }
 
 // Devices returns those of the task's devices that the node still has.
@@ -65,7 +65,9 @@ func (x *Adopted) collectResult(t *Task, r *Result) {
 	if x.socket != "" {
 		m.MergeLineFile(x.socket + tasksocket.LinesSuffix)
 	}
-	if x.ownDir || t.Size == 1 {
+	if sharesResultsJSON(t) {
+		m.MergeNamedFile(x.dir, (&execution{task: t, index: x.index}).resultsJSONName())
+	} else {
 		m.MergeFile(x.dir, x.staleResults)
 	}
 	r.setSelfReport(&m, t)

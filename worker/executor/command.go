@@ -80,6 +80,7 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	if c.recordsPath != "" {
 		b.env.Add("VOLLEY_RECORDS=" + c.recordsPath)
 	}
+	b.env.Add("VOLLEY_RESULTS_JSON=" + c.dir + "/" + c.resultsJSONName())
 	if c.resultsPath != "" {
 		b.env.Add("VOLLEY_RESULTS=" + c.resultsPath)
 	}

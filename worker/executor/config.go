@@ -5,6 +5,7 @@ package executor
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -101,6 +102,8 @@ type Agent struct {
 	AwaitClusterID func(context.Context) (string, error)
 	// ReadBlob reads an input file from the coordinator.
 	ReadBlob stage.Source
+	// PutOutput stores the content of an output with the coordinator; it waits for a connection.
+	PutOutput func(ctx context.Context, digest []byte, content io.Reader) error
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
 	AskUnneeded func(jobs []uint64)
 	// ReportCheckpoint adds a committed checkpoint to the next report of a lease.

@@ -53,6 +53,19 @@ func (c *execution) resultsPathFor() string {
 	return filepath.Join(c.dir, fmt.Sprintf(".volley-results-%s-%d.%d.jsonl", c.task.JobID, c.index, c.task.Lease))
 }
 
+// sharesResultsJSON reports whether other tasks of the job may write a results.json in t's directory at the same time.
+func sharesResultsJSON(t *Task) bool {
+	return t.Spec.GetWorkdir() != "" && t.Size > 1 && t.Spec.GetConcurrency() != 1
+}
+
+// resultsJSONName returns the name of its own results.json in dir.
+func (c *execution) resultsJSONName() string {
+	if !sharesResultsJSON(c.task) {
+		return selfreport.FileName
+	}
+	return fmt.Sprintf(".volley-results-%s-%d.%d.json", c.task.JobID, c.index, c.task.Lease)
+}
+
 // sharedScript is the path of the task's own copy of the `run` text: in a directory that tasks share, or for a shell.
 func (c *execution) sharedScript() string {
 	return filepath.Join(c.dir, fmt.Sprintf("%s-%s-%d.%d", script.FileName, c.task.JobID, c.index, c.task.Lease))

@@ -138,6 +138,7 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 		var found *records.Recovered
 		if found, err = records.Recover(log.path, t.ReportRecords); err == nil {
 			m.tracker, m.collector = found.Tracker, found.Collector(m.source())
+			s.outputs.followRecords(m.tracker)
 		}
 	} else {
 		err = m.newTracker()
@@ -192,7 +193,7 @@ func (m *mapTask) newTracker() error {
 	}
 	task := records.Task{
 		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
-		Retried: t.Attempt > 1, Fused: t.Count > 1,
+		Retried: t.Attempt > 1, Fused: t.Count > 1, HasOutputs: prep.outputs != nil && prep.outputs.OfRecords,
 	}
 	if prep.FetchesObjects() {
 		task.FetchDir = fetchDirName
@@ -201,11 +202,13 @@ func (m *mapTask) newTracker() error {
 		task.Done = nil
 	}
 	m.tracker = records.NewTracker(task, m.slot.p.recordLogs.newPath(t), t.ReportRecords)
+	m.slot.outputs.followRecords(m.tracker)
 	return nil
 }
 
 // close reports the last answers. The write-ahead file stays until they are in the spool.
 func (m *mapTask) close(r *Result) {
+	m.slot.outputs.checkRecords(r)
 	if r.succeeded() && m.tracker.Task().Whole {
 		m.tracker.ReportAll()
 	}
@@ -224,7 +227,7 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	t, s := m.task, m.slot
 	m.search = records.Search{
 		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, MayLeaveOut: m.mayLeaveOut,
-		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1,
+		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1 && s.outputs == nil,
 		RowsRequired: m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.tracker.Task().Whole,
 		// The shards of a second run may have only the records that the first has skipped.
 		HasWorked: m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && len(m.spec.GetData().GetEarlierRows()) > 0,
@@ -313,8 +316,12 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s := m.slot
 	c := s.adoptExecution(m.task, x.Adopted)
 	c.mapTask, c.runs, c.resultsPath = m, m.tracker.Records(m.offsets), m.collector.Process().Path
+	s.outputs.addProcess(c, m.offsets)
 	m.followRows()
 	s.awaitExit(c, x.process, s.resumeSaver(c), r)
+	if x.Result == nil {
+		s.outputs.saveOfTask(c, r)
+	}
 	saved := s.endSaving(c, r)
 	if r.Abandoned {
 		return
@@ -338,6 +345,7 @@ func (m *mapTask) beginRows(c *execution, seq uint64) {
 		p.Before = records.StampOf(p.Path)
 	}
 	m.collector = records.NewCollector(m.tracker, p, m.source())
+	m.slot.outputs.addProcess(c, m.offsets)
 	m.followRows()
 }
 
@@ -441,7 +449,7 @@ func (m *mapTask) hasPrinted() bool {
 
 // printsItsResult reports whether what the task has printed speaks for several records.
 func (m *mapTask) printsItsResult() bool {
-	return m.tracker.Len() > 1 && m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && m.rows.Rows == 0 &&
+	return m.tracker.Len() > 1 && m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && m.rows.Rows == 0 && m.slot.outputs == nil &&
 		(m.task.Count == 1 || !m.spec.GetServe() && !m.slot.prep.reportsRows.Load()) && m.hasPrinted()
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/inputcheck"
@@ -77,6 +78,8 @@ type Prepared struct {
 
 	space   *sharding.Space // of a sweep
 	records recordSet       // of a map
+
+	outputs *outputpaths.Templates // nil: the job has none
 
 	// Of a map with Map.data.
 	data          dataSet

@@ -24,6 +24,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -93,6 +94,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 		return nil, err
 	}
 	var err error
+	if prep.outputs, err = outputpaths.Parse(spec); err != nil {
+		return nil, err
+	}
 	if prep.wrapper, err = wrapperOf(spec, prep.toolsDir); err != nil {
 		return nil, err
 	}

@@ -88,7 +88,10 @@ type Processes struct {
 
 	ctx    context.Context // of background work; ends with Close
 	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	// outputsCtx ends before ctx, with StopSavingOutputs.
+	outputsCtx    context.Context
+	cancelOutputs context.CancelFunc
+	wg            sync.WaitGroup
 }
 
 // Open takes over the supervisor of an earlier agent, or kills what that agent's tasks left running (which
@@ -105,6 +108,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	}
 	addSpareProc()
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
 	// Deal with the tasks of an earlier process first: they may hold a socket or write to a working directory.
 	box, err := openTaskSandbox(p.cfg)
 	if err != nil {
@@ -273,6 +277,9 @@ func (p *Processes) Run(ctx context.Context) {
 	}
 	p.Disk.Run(ctx)
 }
+
+// StopSavingOutputs leaves the outputs that are not stored yet to the next agent, so that their slots can close.
+func (p *Processes) StopSavingOutputs() { p.cancelOutputs() }
 
 // Close releases everything, and ends the supervisor unless it was detached. All slots must be closed.
 func (p *Processes) Close() error {

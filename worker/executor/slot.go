@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/filelist"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -46,7 +47,7 @@ const (
 )
 
 // sharedResults is the remark on a results.json in a directory that tasks share.
-const sharedResults = `results.json is not read in a workdir that tasks share: write a line {"result": {…}} to the socket VOLLEY_SOCKET`
+const sharedResults = `results.json is not read in a workdir that tasks share: write to the file $VOLLEY_RESULTS_JSON`
 
 // Slot runs one task after the other as processes. It belongs to one goroutine, which it pins to its thread.
 type Slot struct {
@@ -67,6 +68,9 @@ type Slot struct {
 	point    sharding.Point
 	reader   recordReader    // nil: it is not a map
 	matching *dataset.Reader // see matchingReader
+	naming   *dataset.Reader // see namingReader
+
+	outputs *taskOutputs // of the current task; nil: it has none
 
 	warm *WarmProgram // nil: none runs
 	// lastWarmEnd is why the last warm program of prep has ended while the job still needed it; zero: none has.
@@ -108,6 +112,8 @@ func (s *Slot) Run(t *Task, r *Result) {
 		r.SetNotStarted(err)
 		return
 	}
+	s.outputs = newTaskOutputs(s, t)
+	defer s.outputs.close(r)
 	s.p.fused.add(t)
 	if t.Prepared.data.Set != nil {
 		newMapTask(s, t).run(r)
@@ -210,6 +216,10 @@ func (s *Slot) closeReader() {
 		_ = s.matching.Close()
 		s.matching = nil
 	}
+	if s.naming != nil {
+		_ = s.naming.Close()
+		s.naming = nil
+	}
 }
 
 // dataReader returns the slot's reader of a map with Map.data.
@@ -228,6 +238,15 @@ func (s *Slot) matchingReader() *dataset.Reader {
 		s.matching.SkipFileChecks()
 	}
 	return s.matching
+}
+
+// namingReader returns a third reader of that kind, for the names of outputs.
+func (s *Slot) namingReader() *dataset.Reader {
+	if s.naming == nil {
+		s.naming = s.prep.data.openReader(s.p.ctx)
+		s.naming.SkipFileChecks()
+	}
+	return s.naming
 }
 
 // prepareForJob sets the slot up for t's job, unless the last task was of the same job.
@@ -312,6 +331,7 @@ func (s *Slot) runCurrent(r *Result) {
 	} else {
 		c.changedInput = s.prep.inputCheck.ChangedRecently()
 		s.execute(c, r)
+		s.outputs.saveOfTask(c, r)
 		saved := s.endSaving(c, r)
 		if r.Abandoned {
 			s.workdir.Abandon()
@@ -778,24 +798,36 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
+	if s.outputs != nil && r.succeeded() {
+		r.Output = filelist.Prepend(s.outputs.files, r.Output)
+	}
 	s.saveResult(r)
 	if removable = removable && !merged.IsTruncated(); removable {
-		_ = taskfile.Remove(filepath.Join(c.dir, selfreport.FileName))
+		s.removeRecorded(c, filepath.Join(c.dir, c.resultsJSONName()))
 	}
 	if c.rowsRecorded && (removable || !c.ownDir || s.leftOnly(c, records.FileName)) {
-		_ = taskfile.Remove(c.resultsPath)
+		s.removeRecorded(c, c.resultsPath)
+	}
+}
+
+// removeRecorded removes a file in which a process has reported, and whose content is recorded.
+func (s *Slot) removeRecorded(c *execution, path string) {
+	if s.outputs != nil && c.ownDir {
+		s.outputs.removeLater(filepath.Base(path))
+	} else {
+		_ = taskfile.Remove(path)
 	}
 }
 
 // readResultsFile merges results.json into m, and reports whether the file may be removed once its content
-// is recorded. In a shared directory it is read only if the job has one task.
+// is recorded.
 func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
 	var none selfreport.Stamp
-	if !c.ownDir && c.task.Size > 1 {
+	if sharesResultsJSON(c.task) {
 		if now := selfreport.StampIn(c.dir); now != none && now != c.staleResults && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
 			m.Remark(sharedResults) // with a metric, the job's summary says this
 		}
-		return false
+		return m.MergeNamedFile(c.dir, c.resultsJSONName())
 	}
 	m.OfSeveralRecords = c.mapTask != nil && records.Count(c.runs) > 1
 	// A million points must not leave a million directories that hold nothing else.
@@ -834,8 +866,12 @@ func (s *Slot) saveResult(r *Result) {
 	}
 }
 
-// leftOnly reports whether the task has left nothing but one file, and rows that are recorded.
+// leftOnly reports whether the task has left nothing but one file, and rows that are recorded. It assumes so if
+// the job names the files that matter.
 func (s *Slot) leftOnly(c *execution, name string) bool {
+	if s.outputs != nil {
+		return true
+	}
 	names := [2]string{name, name}
 	if c.rowsRecorded {
 		names[1] = records.FileName
@@ -853,6 +889,7 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 // leaveDir removes the worker's files from the directory, and the directory itself if the task has left
 // nothing in it.
 func (s *Slot) leaveDir(c *execution) {
+	s.outputs.awaitRecords()
 	c.removeShellFile()
 	if c.recordsPath != "" {
 		// The task may have removed it.
@@ -1138,6 +1175,10 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		proc.kill("its worker was restarted while it took records apart")
 	}
 	s.awaitExit(c, proc, s.resumeSaver(c), r)
+	if t.Spec.GetOutputs() != nil && r.succeeded() {
+		s.saveAdoptedOutputs(c, r)
+		defer s.outputs.close(r)
+	}
 	saved := s.endSaving(c, r)
 	if r.Lost = r.Lost || !x.isWholeTask(); r.Lost || r.Abandoned {
 		return
@@ -1161,6 +1202,20 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 	s.bisectFailure(t, r)
 }
 
+// saveAdoptedOutputs saves the outputs of an adopted task that has succeeded.
+func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, c.task); err != nil {
+		r.Abandoned = true
+		return
+	}
+	if err := s.prepareForJob(c.task); err != nil {
+		r.Lost = true // its next attempt says why
+		return
+	}
+	s.outputs = newTaskOutputs(s, c.task)
+	s.outputs.saveOfTask(c, r)
+}
+
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
@@ -1182,6 +1237,8 @@ func (s *Slot) resumeMapTask(t *Task, x *Adopted, proc process, r *Result) {
 		s.dropAdopted(t, x, proc, r)
 		return
 	}
+	s.outputs = newTaskOutputs(s, t)
+	defer s.outputs.close(r)
 	newMapTask(s, t).resume(x, proc, r)
 }
 

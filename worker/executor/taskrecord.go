@@ -99,7 +99,7 @@ func fillTaskResult(m *supervisorv1.TaskResult, r *Result) {
 		GpuPeakMib: r.gpu.PeakMiB, GpuMs: r.gpu.Millis, GpuMj: r.gpu.Millijoules, GpuUtilizationMilli: r.gpu.UtilizationMilli, GpuSmMilli: r.gpu.SMMilli,
 		GpuDramMilli: r.gpu.DRAMMilli, GpuTensorMilli: r.gpu.TensorMilli, GpuFlags: r.gpu.Flags,
 	}
-	if r.gpu != (core.GPUUse{}) || r.requeueRequested {
+	if r.gpu != (core.GPUUse{}) || r.requeueRequested || r.ExitCode == 0 && !r.succeeded() { // as for a missing output
 		m.Outcome = r.Outcome.Enum()
 	}
 }

@@ -335,6 +335,7 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 	beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
 	t.setOnStop(w.proc.stop, w.proc.kill)
 	defer t.setOnStop(nil, nil)
+	s.outputs.addProcess(&w.exec, nil)
 	w.session.Begin(x.queue)
 	var (
 		timedOut time.Duration

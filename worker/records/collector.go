@@ -201,6 +201,7 @@ func (c *Collector) End(how Ending, mayHaveFile bool) (sum Summary) {
 	if c.hasSocketRows {
 		c.takeRows(socketName, true, how, true, &sum, c.readSocketRows)
 	}
+	c.tracker.AwaitOutputs()
 	if c.announced {
 		c.tracker.writeFrame(frameProcessEnd, nil, false)
 	}

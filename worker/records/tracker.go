@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -55,6 +57,8 @@ type Task struct {
 	// FetchDir is the name of the directory with temporary copies of its records; empty: there are none. A
 	// row's "path" there only says which record is meant, and is left out.
 	FetchDir string `json:",omitempty"`
+	// HasOutputs: a record is done only when its outputs are saved, see Tracker.SetSaveOutputs.
+	HasOutputs bool `json:",omitempty"`
 }
 
 // Failure is a record that has failed.
@@ -68,6 +72,7 @@ type Tracker struct {
 	task    Task
 	records sequence
 	report  func(*volleyv1.RecordReport)
+	outputs *outputQueue // nil: none are saved
 
 	mu                 sync.Mutex
 	done, failed       bitSet
@@ -103,6 +108,12 @@ func NewTracker(task Task, path string, report func(*volleyv1.RecordReport)) *Tr
 // Task describes the task.
 func (t *Tracker) Task() *Task { return &t.task }
 
+// SetSaveOutputs must precede the first answer of a task with HasOutputs. Otherwise its records stay unanswered.
+func (t *Tracker) SetSaveOutputs(save SaveOutputs) { t.outputs = newOutputQueue(save) }
+
+// AwaitOutputs blocks while outputs are being saved. So do Close, and the methods that tell what became of records.
+func (t *Tracker) AwaitOutputs() { t.outputs.awaitEmpty() }
+
 // Len is the number of the task's records.
 func (t *Tracker) Len() uint64 { return t.records.len() }
 
@@ -119,6 +130,7 @@ func (t *Tracker) Records(offsets []sharding.Run) (records []sharding.Run) {
 
 // Pending returns the offsets without an answer, in order.
 func (t *Tracker) Pending() []sharding.Run {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := []sharding.Run{{Count: t.Len()}}
@@ -130,6 +142,7 @@ func (t *Tracker) Pending() []sharding.Run {
 
 // Counts returns how many records are done, also by earlier attempts, and how many have failed.
 func (t *Tracker) Counts() (done, failed uint64) {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.numDone, t.numFailed
@@ -137,6 +150,7 @@ func (t *Tracker) Counts() (done, failed uint64) {
 
 // Failures returns the first few records that have failed, or all of a fused task.
 func (t *Tracker) Failures() []Failure {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.failures)
@@ -152,6 +166,22 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 			row = o.appendWithout(nil, "path")
 		}
 	}
+	switch {
+	case !t.task.HasOutputs:
+		t.recordRow(offset, row)
+	case t.outputs != nil:
+		kept := bytes.Clone(row)
+		t.outputs.add(offset, func(files []*volleyv1.OutputFile, err error) {
+			if err == nil {
+				t.recordRow(offset, filelist.Prepend(files, kept))
+			} else if !errors.Is(err, ErrUnanswered) {
+				t.Fail(offset, err.Error())
+			}
+		})
+	}
+}
+
+func (t *Tracker) recordRow(offset uint64, row []byte) {
 	if len(row) > rows.MaxRow {
 		t.Fail(offset, fmt.Sprintf("its row is larger than %d MiB: write large values to a separate file", rows.MaxRow>>20))
 		return
@@ -200,6 +230,7 @@ func (t *Tracker) ReportAll() {
 // Close reports the last answers. It returns the path of the write-ahead file, which the caller removes
 // when the reports are safe; empty: there is none.
 func (t *Tracker) Close() (path string) {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer != nil {
@@ -256,6 +287,7 @@ func (t *Tracker) settleProposals(accept bool) (err error) {
 
 // unanswered returns those of some offsets that have neither an answer nor a proposal.
 func (t *Tracker) unanswered(offsets []sharding.Run) []sharding.Run {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return filter(offsets, func(i uint64) bool {
@@ -265,6 +297,7 @@ func (t *Tracker) unanswered(offsets []sharding.Run) []sharding.Run {
 
 // notFailed returns those of some offsets that have not failed.
 func (t *Tracker) notFailed(offsets []sharding.Run) []sharding.Run {
+	t.AwaitOutputs()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return filter(offsets, func(i uint64) bool { return !t.failed.has(i) })

@@ -116,6 +116,11 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 	return m.mergeFile(taskfile.OpenFile, filepath.Join(dir, FileName), FileName, before)
 }
 
+// MergeNamedFile is MergeFile for a task that has a file of another name, because it shares dir.
+func (m *Report) MergeNamedFile(dir, name string) (whole bool) {
+	return m.mergeFile(taskfile.OpenFile, filepath.Join(dir, name), FileName, Stamp{})
+}
+
 // MergeSubfolderFiles takes the results.json that a task has written in a folder below dir, if paths, which are
 // relative to dir, has just one. Unless results are wanted, the file may be something else of that name: it then
 // counts only if it is a report without fault, and nothing is remarked.

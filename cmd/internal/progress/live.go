@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Live redraws a few lines in place.
@@ -57,6 +58,15 @@ func (l *Live) Update(s State, now time.Time) {
 			{text: render.Params(s.Best.Params)},
 		}, width)
 	}
+	l.draw(b.String())
+}
+
+// UpdateBytes draws a transfer in place of a job.
+func (l *Live) UpdateBytes(done, total int64) {
+	width := max(l.Width()-1, 20)
+	var b strings.Builder
+	l.writeBar(&b, State{Job: &volleyv1.Job{Size: uint64(total), Counts: &volleyv1.Counts{Succeeded: uint64(min(done, total))}}}, width)
+	l.writeLine(&b, []segment{{text: "  " + render.Bytes(done) + " of " + render.Bytes(total)}}, width)
 	l.draw(b.String())
 }
 

@@ -23,6 +23,8 @@ type Report struct {
 	Job *volleyv1.Job
 	// Noun is the word for a task of this job.
 	Noun string
+	// Outputs says where the outputs are, or how to get them; empty: there are none.
+	Outputs string
 	// Shared is set if the tasks share one workdir, where results.json is not read.
 	Shared bool
 	// Failures, most first.
@@ -103,6 +105,9 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if by := j.GetCancelledBy(); by != "" {
 		fmt.Fprintf(&b, "  cancelled by %s\n", render.Clean(by))
+	}
+	if r.Outputs != "" {
+		fmt.Fprintf(&b, "  outputs: %s\n", render.Clean(r.Outputs))
 	}
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
@@ -220,7 +225,7 @@ func missingMetricHint(r Report) string {
 	} else if r.RanksRecords {
 		text = fmt.Sprintf("no record has a number for %s in its row", name)
 	} else if r.Shared {
-		text = fmt.Sprintf(`no task reported %s: write a line {"metrics": {%s: …}} to the socket VOLLEY_SOCKET (results.json is not read in a workdir that tasks share)`, name, key)
+		text = fmt.Sprintf(`no task reported %s: write {%s: …} to the file $VOLLEY_RESULTS_JSON (results.json is not read in a workdir that tasks share)`, name, key)
 	}
 	return r.Style.Yellow(render.Clean(text))
 }

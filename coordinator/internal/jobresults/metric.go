@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/results"
 )
 
@@ -18,6 +19,7 @@ func NoMetric(job uint64) error {
 
 // MetricOf returns the named number in a task's reported results, or NaN.
 func MetricOf(output []byte, name string) float64 {
+	output = filelist.Skip(output)
 	// Skip parsing a long output that does not contain the name.
 	if last := name[strings.LastIndexByte(name, '.')+1:]; len(output) > 1<<10 && !strings.ContainsFunc(last, func(r rune) bool { return r > '~' || r == '"' || r == '\\' }) && !bytes.Contains(output, []byte(last)) {
 		return math.NaN()

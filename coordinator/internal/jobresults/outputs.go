@@ -18,7 +18,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
-	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -249,7 +248,7 @@ func (s *OutputStore) Fill(ctx context.Context, stored StoredOutputs) {
 	for _, r := range stored {
 		b, err := files.Read(ctx, r.at)
 		if err == nil {
-			r.task.Output = text.Valid(string(b))
+			state.SetResult(r.task, b)
 			continue
 		}
 		if n := len(r.task.GetAttempts()); n > 0 {
@@ -262,7 +261,7 @@ func (s *OutputStore) Fill(ctx context.Context, stored StoredOutputs) {
 	}
 }
 
-// Digests returns the digests of the blobs that hold outputs, rows and the data
+// Digests returns the digests of the blobs that hold results, their files, rows and the data
 // sets of maps. Blobs that only another coordinator has are fetched.
 func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 	named := map[string]bool{}
@@ -271,6 +270,9 @@ func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 			AddResultBlobs(named, st.Job(id))
 		}
 	}); err != nil {
+		return nil, err
+	}
+	if _, err := AddOutputFiles(ctx, s.engine, s.Blobs, named); err != nil {
 		return nil, err
 	}
 	var list [][]byte
@@ -298,14 +300,14 @@ type storedRow struct {
 	at   state.StoredOutput
 }
 
-// Add remembers a row if its output is in a blob, and returns the output's
-// length.
+// Add remembers a row if its output is in a blob, and returns the bytes
+// that it will have beside Child.output.
 func (l *StoredOutputs) Add(j *state.Job, c *volleyv1.Child) int {
 	at, ok := j.StoredOutput(c.GetIndex())
 	if ok {
 		*l = append(*l, storedRow{c, at})
 	}
-	return int(at.Length)
+	return int(at.Length) + len(c.GetFiles())*listedFileBytes
 }
 
 // OutputReader reads outputs and keeps the last blob open, since successive

@@ -189,7 +189,7 @@ func (l *recordLister) eachBatch(ctx context.Context, wanted *sharding.Bitmap, f
 				switch { // the last entry counts
 				case entry.Record < record:
 				case c.State == succeeded && !entry.Failed:
-					c.Output = text.Valid(string(entry.Text))
+					state.SetResult(c, entry.Text)
 				case c.State == volleyv1.JobState_JOB_STATE_FAILED && entry.Failed:
 					c.StatusReason = text.Valid(string(entry.Text))
 				}
@@ -197,7 +197,7 @@ func (l *recordLister) eachBatch(ctx context.Context, wanted *sharding.Bitmap, f
 			if err != nil {
 				return fmt.Errorf("read the rows of job %d: %w", l.job, err)
 			}
-			batch, size = append(batch, c), size+len(c.GetOutput())+len(c.GetStatusReason())
+			batch, size = append(batch, c), size+len(c.GetOutput())+len(c.GetFiles())*listedFileBytes+len(c.GetStatusReason())
 			if len(batch) == RowBatch || size >= RowBytes {
 				if err := flush(); err != nil {
 					return err
@@ -280,6 +280,7 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 			c.Metric = &v
 		}
 		c.Params = text.Valid(string(fields))
+		l.points.SetDestinations(request.FormatID(l.job), c)
 		if c.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
 			c.RecordName = new(text.Valid(l.points.Records.Describe(c.GetIndex())))
 		}

@@ -499,6 +499,7 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 	}
 	for n, v := range spec.GetSecrets() {
 		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
+			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetOutputs().GetTo()) ||
 			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
 		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
 			return err

@@ -73,6 +73,9 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points.Points) error {
 	if sharding.HasFormats(spec) && !spec.GetHasFormats() {
 		return request.Invalid("has_formats must be set, since a placeholder has a format")
 	}
+	if err := known.checkOutputs(spec); err != nil {
+		return err
+	}
 	if err := known.checkProgram("", spec.GetCommand(), spec.GetRun(), spec.GetEnv()); err != nil {
 		return err
 	}
@@ -111,6 +114,24 @@ func (n templateNames) checkProgram(field string, command []string, run string, 
 			continue
 		}
 		if err := n.check(field+"env."+e.GetName(), e.GetValue(), sharding.ParseTemplate, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkOutputs validates the placeholders of outputs. points.New has checked the rest.
+func (n templateNames) checkOutputs(spec *volleyv1.JobSpec) error {
+	o := spec.GetOutputs()
+	if o == nil {
+		return nil
+	}
+	if len(spec.GetSpace().GetMap().GetManifest()) > 0 {
+		return request.Invalid("outputs cannot be used with map.manifest")
+	}
+	n.shared = n.shared && !sharding.HasRecordOutputs(spec)
+	for _, template := range append([]string{o.GetTo()}, o.GetFiles()...) {
+		if err := n.check("outputs", template, sharding.ParseTemplate, false); err != nil {
 			return err
 		}
 	}

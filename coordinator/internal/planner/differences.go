@@ -59,6 +59,13 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	if now.GetWorkdir() != reuse.WorkdirAfterMove(before.Spec, now) {
 		out = append(out, "the working directory changed "+since)
 	}
+	if !slices.Equal(now.GetOutputs().GetFiles(), before.Spec.GetOutputs().GetFiles()) {
+		out = append(out, "outputs changed "+since)
+	}
+	root, _ := sharding.GlobRoot(now.GetSpace().GetMap())
+	if was, _ := sharding.GlobRoot(before.Spec.GetSpace().GetMap()); was != root {
+		out = append(out, "the relpath of records changed "+since)
+	}
 	out = append(out, containerDifferences(now.GetContainer(), before.Spec.GetContainer(), since)...)
 	env := map[string]string{}
 	for _, e := range before.Spec.GetEnv() {

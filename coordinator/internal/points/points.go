@@ -16,6 +16,8 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -29,6 +31,7 @@ type Points struct {
 	shards   *sharding.Shards
 	reader   *sharding.Reader
 	digests  []byte
+	outputs  *outputpaths.Templates // nil: the job has none
 	// whole is the digest of the data set and its sharding, used when there are
 	// no digests per shard.
 	whole [sha256.Size]byte
@@ -71,7 +74,11 @@ const digestSize = 8
 
 // New returns the points of a spec, which the caller must close.
 func New(spec *volleyv1.JobSpec) (*Points, error) {
-	p := &Points{Spec: spec}
+	outputs, err := outputpaths.Parse(spec)
+	if err != nil {
+		return nil, err
+	}
+	p := &Points{Spec: spec, outputs: outputs}
 	switch kind := spec.GetSpace().GetKind().(type) {
 	case *volleyv1.Space_Sweep:
 		space, err := sharding.NewSpace(kind.Sweep)
@@ -192,6 +199,28 @@ func (p *Points) Params(i uint64) string {
 		return shardParams(run)
 	}
 	return ""
+}
+
+// SetDestinations says where the outputs of a task or record belong under Outputs.to, as far as that can be computed.
+func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
+	if len(c.GetFiles()) == 0 || p.Spec.GetOutputs().GetTo() == "" {
+		return
+	}
+	// Without its point, Expand fails if it needs one.
+	v := outputpaths.Values{Job: job, Index: c.GetIndex()}
+	switch {
+	case p.space != nil:
+		v.Point, _ = p.space.At(v.Index)
+	case p.outputs.OfRecords && p.Records != nil:
+		v.Point, _ = p.Records.Point(v.Index)
+	default:
+		v.First = p.Place(v.Index).First
+	}
+	if paths, err := p.outputs.Expand(v); err == nil {
+		for _, f := range c.GetFiles() {
+			f.Destination = text.Valid(paths.Destination(f.GetName()))
+		}
+	}
 }
 
 func shardParams(records sharding.Run) string {

@@ -80,7 +80,12 @@ func (r *Reader) Point(record uint64) (sharding.Point, error) {
 		if err != nil {
 			return sharding.Point{}, err
 		}
-		return s.names.Point([]sharding.Value{sharding.StringValue(v[0]), sharding.StringValue(v[1]), sharding.StringValue(v[2])}), nil
+		values := []sharding.Value{sharding.StringValue(v[0]), sharding.StringValue(v[1]), sharding.StringValue(v[2])}
+		if s.globRoot != "" {
+			relpath, reldir := relativeValues(s.at, s.globRoot, v[1])
+			values = append(values, sharding.StringValue(relpath), sharding.StringValue(reldir))
+		}
+		return s.names.Point(values), nil
 	}
 	if err := r.readFields(record); err != nil {
 		return sharding.Point{}, err
@@ -137,6 +142,11 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 		}
 		for i, key := range [...]string{`{"path":`, `,"file":`, `,"stem":`} {
 			dst = sharding.StringValue(v[i]).AppendJSON(append(dst, key...))
+		}
+		if r.set.globRoot != "" {
+			relpath, reldir := relativeValues(r.set.at, r.set.globRoot, v[1])
+			dst = sharding.StringValue(relpath).AppendJSON(append(dst, `,"relpath":`...))
+			dst = sharding.StringValue(reldir).AppendJSON(append(dst, `,"reldir":`...))
 		}
 		return append(dst, '}'), nil
 	}

@@ -28,6 +28,8 @@ type Set struct {
 	names *sharding.RecordNames
 	// columnOf has the position of each of data.Columns.
 	columnOf map[string]int
+	// globRoot is empty unless the records have relativeColumns.
+	globRoot string
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -61,6 +63,9 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	columns := data.GetColumns()
 	if s.isFiles() {
 		columns = fileColumns
+		if root, ok := sharding.GlobRoot(spec.GetSpace().GetMap()); ok {
+			s.globRoot, columns = root, slices.Concat(fileColumns, relativeColumns)
+		}
 	}
 	for i, name := range columns {
 		s.columnOf[name] = i

@@ -14,6 +14,12 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// A list has at most MaxFiles files, and MaxBytes bytes.
+const (
+	MaxFiles = 4096
+	MaxBytes = 768 << 10
+)
+
 const (
 	listStart = "\x1e"
 	listEnd   = "\n\n"

@@ -162,5 +162,11 @@ func textsOf(spec *volleyv1.JobSpec) (texts []specText) {
 	for i, g := range spec.GetMultiNode().GetGroups() {
 		addProgram(sharding.GroupField(i), g.GetCommand(), &g.Run, g.GetEnv())
 	}
+	if o := spec.GetOutputs(); o != nil {
+		texts = append(texts, specText{"outputs.to", &o.To, template})
+		for i := range o.GetFiles() {
+			texts = append(texts, specText{"outputs.files[" + strconv.Itoa(i) + "]", &o.Files[i], template})
+		}
+	}
 	return texts
 }

@@ -28,6 +28,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	d := &volleyv1.Definition{Name: spec.GetName(), Spec: spec, Parameters: spec.GetOrigin().GetParameters(), Tags: spec.GetTags()}
 	spec.Inputs, spec.Origin, spec.Tags = l.Spec.GetInputs(), nil, nil
 	spec.Run, spec.Env, spec.MultiNode = written.GetRun(), written.GetEnv(), written.GetMultiNode()
+	spec.Outputs = written.GetOutputs()
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
 	}

@@ -221,7 +221,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if s.isImage(p) && e.IsDir() {
 			return fs.SkipDir
 		}
-		if e.Name() == ".volleyignore" || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
+		if e.Name() == ".volleyignore" || !e.IsDir() && s.outputs.looksLikeOutput(p) || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
 			return nil // results are left from an earlier run
 		}
 		if !slices.Contains(skippedDirs, e.Name()) && s.isIgnored(p, e.IsDir(), whole) {
@@ -265,7 +265,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 // addFile adds one file. A file that cannot be used is an error if the job file
 // names it, and otherwise a warning.
 func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
-	if s.full || s.items[abs] != nil || s.isVolleyState(abs) || s.isImage(abs) {
+	if s.full || s.items[abs] != nil || s.isVolleyState(abs) || s.isImage(abs) || abs != s.declared && s.outputs.isOutput(abs) {
 		return
 	}
 	if dir := s.environmentOf(filepath.Dir(abs)); dir != "" {

@@ -189,6 +189,10 @@ var jobFields = []field[jobSpec]{
 		example: "inputs: [conf.yaml, lib, \"data/*.csv\"]", read: readInputs,
 	},
 	{
+		key: "outputs", typ: "list of paths | mapping", doc: "Files that are kept with the result of each task or record, for `volley get`: see docs/outputs.md.",
+		example: `outputs: [model.pt, "plots/*.png"]`, read: readOutputs,
+	},
+	{
 		key: "labels", typ: "mapping of key to value", doc: "Labels of your own, to filter by.", example: "labels: {team: vision}",
 		read: readLabels,
 	},

@@ -230,6 +230,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	}
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
+	dataset.AddRelativeColumns(l.Spec)
 	sc := specScope(l.Spec)
 	sc.guessedTable = !hasMapFormat(root) && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
 	newTemplateChecker(l.report, l.Spec, sc).checkAll(root)
@@ -253,6 +254,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
 		return nil, err
 	}
+	dir.outputs = newOutputFilter(ctx, l.report, l.Spec, root, l.data, dir.base)
 	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
 		return nil, err
 	}
@@ -310,11 +312,16 @@ func (l *loader) loadVariables(root *node) {
 	}
 }
 
-// loadCredentials adds the secret for `map.credentials: submitter`.
+// loadCredentials adds the secret for `map.credentials: submitter`, and for outputs that go to S3.
 func (l *loader) loadCredentials(ctx context.Context, root *node) {
-	const path = "map.credentials"
-	n := root.get("map").get("credentials")
-	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) || l.report.failed() {
+	path, n := "map.credentials", root.get("map").get("credentials")
+	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) {
+		n = nil
+	}
+	if n == nil && remote.IsURL(l.Spec.GetOutputs().GetTo()) {
+		path, n = "outputs.to", root.get("outputs").get("to")
+	}
+	if n == nil || l.report.failed() {
 		return
 	}
 	value, expires, err := remote.ExportCredentials(ctx)
@@ -322,7 +329,7 @@ func (l *loader) loadCredentials(ctx context.Context, root *node) {
 		l.report.errorf(n, path, "", "%s: %v", path, err)
 		return
 	}
-	if !expires.IsZero() {
+	if !expires.IsZero() && path != "outputs.to" { // a copy that fails is made up for
 		l.report.warn(n.diag(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
 			"submit the job again then, or give the workers credentials of their own"))
 	}

@@ -94,8 +94,8 @@ var resultsFileRE = lazyregexp.New(`(^|[^\w/.}-])(\./)?results\.json\b`)
 // warnOfSharedResults warns that results.json will not be read if tasks share a
 // workdir.
 func warnOfSharedResults(r *report, spec *volleyv1.JobSpec, workdir *node, command string, inputs []*inputItem) {
-	const socket = "VOLLEY_SOCKET"
-	if workdir == nil || strings.Contains(command, socket) {
+	const socket, ownFile = "VOLLEY_SOCKET", "VOLLEY_RESULTS_JSON"
+	if workdir == nil || spec.GetConcurrency() == 1 || strings.Contains(command, socket) || strings.Contains(command, ownFile) {
 		return
 	}
 	reports := spec.GetMetric().GetName() != "" || resultsFileRE.MatchString(command)
@@ -105,7 +105,7 @@ func warnOfSharedResults(r *report, spec *volleyv1.JobSpec, workdir *node, comma
 			continue
 		}
 		content := readPrefix(it.abs, it.size)
-		if bytes.Contains(content, []byte(socket)) {
+		if bytes.Contains(content, []byte(socket)) || bytes.Contains(content, []byte(ownFile)) {
 			return
 		}
 		left -= it.size
@@ -113,7 +113,7 @@ func warnOfSharedResults(r *report, spec *volleyv1.JobSpec, workdir *node, comma
 	}
 	if reports {
 		r.warn(workdir.diag("workdir", "results.json is not read in a workdir that tasks share",
-			`give each task a directory of its own (no workdir), or write a line {"result": {…}} to the socket `+socket))
+			"each task has a file of its own for that: write to $"+ownFile))
 	}
 }
 

@@ -47,6 +47,7 @@ type projectDir struct {
 	// one: it is never an input.
 	container *volleyv1.Container
 	imagePath string
+	outputs   outputFilter
 
 	ignored          map[string]*ignoreRules // of isIgnored, by directory
 	environmentCache map[string]string       // of environmentOf, by directory
@@ -201,8 +202,11 @@ func (pd *projectDir) inputName(abs string) (string, bool) {
 }
 
 // isIgnored is ignoreRules.match, with the rules of the nearest directory that
-// holds both the path and dir. They are read on first use.
+// holds both the path and dir. They are read on first use. Outputs are ignored too.
 func (pd *projectDir) isIgnored(abs string, directory, whole bool) bool {
+	if !directory && pd.outputs.looksLikeOutput(abs) {
+		return true
+	}
 	if pd.inPlace && !pd.contains(abs) {
 		return false
 	}

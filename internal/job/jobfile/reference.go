@@ -37,6 +37,7 @@ func sections() []section {
 		{"retry", "", rowsOf(retryFields)},
 		{"retry.rules[]", "All conditions of a rule must match. A pattern may end with `*`.", rowsOf(ruleFields)},
 		{"dependsOn[]", "", rowsOf(dependencyFields)},
+		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
 		{"metric", "", rowsOf(metricFields)},
 		{"checkpoint", "", rowsOf(checkpointFields)},

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package download
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Selection says which outputs of a job are wanted, and where.
+type Selection struct {
+	Job *volleyv1.JobDetail
+	// Index is that of one task, rank or record; nil: all.
+	Index *uint64
+	// Best limits it to the best results by the job's metric; 0: no limit.
+	Best uint64
+	// Names are files, folders and globs, each of which must match; empty: all files.
+	Names []string
+	// Folder gets the files of one result, or a folder for each index if there may be several. Empty: the job's `to`.
+	Folder string
+}
+
+// IsOneResult reports whether the selection can have only one result, whatever the job's size. The ranks of a job
+// count as one.
+func (s Selection) IsOneResult() bool {
+	return s.Index != nil || s.Best == 1 || !s.Job.GetJob().GetArray()
+}
+
+// List returns the results that have selected files. They have only those, each with its Destination.
+func (s Selection) List(ctx context.Context, c *client.Client) (results []*volleyv1.Child, _ error) {
+	req := &volleyv1.ListResultsRequest{
+		JobId: s.Job.GetJob().GetId(), Records: sharding.HasRecordOutputs(s.Job.GetSpec()), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED},
+	}
+	if s.Best > 0 {
+		req.Order, req.Limit = volleyv1.ResultOrder_RESULT_ORDER_METRIC, s.Best
+	}
+	matched, taken := make([]bool, len(s.Names)), map[string]bool{}
+	for row, err := range c.Results(ctx, req) {
+		if err != nil {
+			return nil, err
+		}
+		if s.Index != nil && row.GetIndex() < *s.Index {
+			continue
+		}
+		if s.Index != nil && row.GetIndex() > *s.Index {
+			break
+		}
+		result := &volleyv1.Child{Index: row.GetIndex(), Metric: row.Metric}
+		for _, f := range row.GetFiles() {
+			if f.Destination, err = s.destinationOf(row.GetIndex(), f); err != nil {
+				return nil, err
+			}
+			isSelected := s.markMatches(f.GetName(), matched)
+			if isSelected && f.Destination != "" && !taken[f.Destination] { // of several ranks, the first counts
+				result.Files, taken[f.Destination] = append(result.Files, f), true
+			}
+		}
+		if len(result.Files) > 0 {
+			results = append(results, result)
+		}
+	}
+	if i := slices.Index(matched, false); i >= 0 {
+		return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("no output matches %q: `volley get %s --list` names them", s.Names[i], req.JobId)}
+	}
+	return results, nil
+}
+
+// markMatches notes which of Names match a file, and reports whether it is selected.
+func (s Selection) markMatches(file string, matched []bool) bool {
+	isSelected := len(s.Names) == 0
+	for i, name := range s.Names {
+		if provenance.Ignores([]string{path.Clean(name)}, file) {
+			isSelected, matched[i] = true, true
+		}
+	}
+	return isSelected
+}
+
+func (s Selection) destinationOf(index uint64, f *volleyv1.OutputFile) (string, error) {
+	switch {
+	case !filepath.IsLocal(f.GetName()):
+		return "", fmt.Errorf("the output %q has no valid name", f.GetName())
+	case s.Folder == "":
+		return f.GetDestination(), nil
+	case s.IsOneResult():
+		return destination.Join(s.Folder, f.GetName()), nil
+	}
+	return destination.Join(s.Folder, path.Join(strconv.FormatUint(index, 10), f.GetName())), nil
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/download"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type getOptions struct {
+	best          uint64
+	to            string
+	list, restore bool
+}
+
+func newGetCommand(a *app) *cobra.Command {
+	var o getOptions
+	c := &cobra.Command{
+		Use:   "get JOB[:INDEX] [FILE...]",
+		Short: "Fetch the outputs of a job: the files that belong to its results",
+		Long: `Fetch the files that the job file names under "outputs". No worker is needed.
+FILE is a name, a folder or a glob; without one, all are fetched. In a map whose
+outputs belong to records, INDEX is the number of a record.
+
+The files of one result (JOB:INDEX, --best 1, a job with one task) go into the
+current folder. Otherwise each result gets a folder NAME-ID/INDEX, or DIR/INDEX.
+A file that exists is replaced, unless it has the same content.`,
+		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore",
+		Args:              cobra.MinimumNArgs(1),
+		ValidArgsFunction: completeTask(a, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("best") && o.best == 0 {
+				return usagef("--best 0: want a number from 1")
+			}
+			if err := destination.Check(o.to); err != nil {
+				return usagef("--to: %w", err)
+			}
+			return a.withSession(cmd.Context(), func(s *session) error { return runGet(cmd.Context(), a, s, args, o) })
+		},
+	}
+	a.outputFlag(c, "table", "table, wide, json, yaml or name")
+	f := c.Flags()
+	f.Uint64Var(&o.best, "best", 0, "only the `N` best results by the job's metric")
+	f.StringVar(&o.to, "to", "", "write into this `DIR`, or under an s3:// URL")
+	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
+	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to")
+	c.MarkFlagsMutuallyExclusive("to", "restore")
+	return c
+}
+
+func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions) error {
+	format, err := a.format()
+	if err != nil {
+		return err
+	}
+	selection, err := selectOutputs(ctx, s, args, o)
+	if err != nil {
+		return err
+	}
+	job := selection.Job.GetJob()
+	results, err := selection.List(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	if !client.Terminal(job.GetState()) {
+		fmt.Fprintf(a.err, "job %s has not ended: these are the outputs so far\n", job.GetId())
+	}
+	if len(results) == 0 {
+		return &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has no such outputs: only what has succeeded has any, see `volley results %s`", args[0], job.GetId())}
+	}
+	var rows []*volleyv1.Child
+	for _, result := range results {
+		for _, f := range result.GetFiles() {
+			rows = append(rows, &volleyv1.Child{Index: result.GetIndex(), State: volleyv1.JobState_JOB_STATE_SUCCEEDED, Metric: result.Metric, Files: []*volleyv1.OutputFile{f}})
+		}
+	}
+	var copied download.Totals
+	if !o.list {
+		if copied, err = copyOutputs(ctx, a, s, job.GetId(), results); err != nil {
+			return err
+		}
+	}
+	if o.list || format != render.FormatTable {
+		return printList(a, format, "outputs", outputListing(!o.list), render.Slice(rows))
+	}
+	for _, result := range results[:min(o.best, uint64(len(results)))] {
+		a.printf("index %d: %s %s\n", result.GetIndex(), render.Clean(job.GetMetric().GetName()), render.Number(result.GetMetric()))
+	}
+	a.printf("%s (%s) written to %s", render.Plural(copied.Files, "file"), render.Bytes(copied.Bytes),
+		render.Clean(cmp.Or(selection.Folder, selection.Job.GetSpec().GetOutputs().GetTo())))
+	if same := int64(len(rows)) - copied.Files; same > 0 {
+		a.printf("; %s there already", render.Count(same))
+	}
+	a.printf("\n")
+	return nil
+}
+
+func selectOutputs(ctx context.Context, s *session, args []string, o getOptions) (download.Selection, error) {
+	selection := download.Selection{Best: o.best, Names: args[1:], Folder: o.to}
+	ref, err := s.Resolve(ctx, args[0])
+	if err == nil {
+		selection.Job, err = s.Job(ctx, client.Ref{ID: ref.ID})
+	}
+	job, outputs := selection.Job.GetJob(), selection.Job.GetSpec().GetOutputs()
+	if err == nil {
+		err = checkMayRead(job)
+	}
+	if ref.Child {
+		selection.Index = &ref.Index
+	}
+	switch {
+	case err != nil:
+	case outputs == nil:
+		err = &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s keeps no files: name them under `outputs` in its job file", ref.ID)}
+	case ref.Child && o.best > 0:
+		err = usagef("--best chooses among all results: name the job without an index")
+	case o.restore && outputs.GetTo() == "":
+		err = usagef("--restore: job %s has no outputs.to; name a folder with --to", ref.ID)
+	case o.restore && job.GetReadOnly():
+		err = refusedf("--restore would write where another user has chosen: name a folder with --to")
+	case o.restore || o.to != "":
+	case selection.IsOneResult():
+		selection.Folder = "."
+	default:
+		selection.Folder = job.GetName() + "-" + job.GetId()
+	}
+	return selection, err
+}
+
+// outputListing is for results that have one file each.
+func outputListing(fetched bool) render.Listing[*volleyv1.Child] {
+	type row = *volleyv1.Child
+	path := func(c row) string {
+		if fetched {
+			return render.Clean(c.Files[0].GetDestination())
+		}
+		return render.Clean(c.Files[0].GetName())
+	}
+	return render.Listing[row]{Name: path, Columns: []render.Column[row]{
+		{Name: "INDEX", Right: true, Cell: func(c row) string { return strconv.FormatUint(c.GetIndex(), 10) }},
+		{Name: "SIZE", Right: true, Cell: func(c row) string { return render.Bytes(c.Files[0].GetSize()) }},
+		{Name: "SHA-256", Wide: true, Cell: func(c row) string { return hex.EncodeToString(c.Files[0].GetDigest()) }},
+		{Name: "FILE", Cell: path},
+	}}
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/volley-batch/volley/cmd/internal/download"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// copyOutputs writes the files of results to their destinations, with a progress bar on a terminal.
+func copyOutputs(ctx context.Context, a *app, s *session, job string, results []*volleyv1.Child) (download.Totals, error) {
+	var files []*volleyv1.OutputFile
+	for _, result := range results {
+		files = append(files, result.GetFiles()...)
+	}
+	draw := func(_, _ int64) {}
+	if bar, ok := liveView(a, a.err)().(*progress.Live); ok {
+		defer bar.Close()
+		draw = bar.UpdateBytes
+	}
+	return download.Copy(ctx, s.Client, job, files, draw)
+}
+
+// restoreOutputs completes the `to` of a job that this command has submitted: with the outputs of reused results,
+// and those that a node could not copy.
+func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
+	to := spec.GetOutputs().GetTo()
+	if to == "" || !hasResults(job) {
+		return nil
+	}
+	var copied download.Totals
+	results, err := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}}.List(ctx, s.Client)
+	if err == nil {
+		copied, err = copyOutputs(ctx, a, s, job.GetId(), results)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; the outputs are kept, and `volley get %s --restore` tries again", err, job.GetId())
+	}
+	if copied.Files > 0 {
+		fmt.Fprintf(a.err, "%s (%s) restored to %s\n", render.Plural(copied.Files, "output"), render.Bytes(copied.Bytes), render.Clean(to))
+	}
+	return nil
+}
+
+func hasResults(job *volleyv1.Job) bool {
+	return job.GetCounts().GetSucceeded()+job.GetRecords().GetDone()+job.GetRecords().GetReused() > 0
+}
+
+// outputsHint says where the outputs of a job are, or how to get them; empty: it has none.
+func outputsHint(job *volleyv1.Job, spec *volleyv1.JobSpec) string {
+	switch {
+	case spec.GetOutputs() == nil || !hasResults(job):
+		return ""
+	case spec.GetOutputs().GetTo() != "":
+		return spec.GetOutputs().GetTo()
+	case job.GetBest() != nil && job.GetArray():
+		return fmt.Sprintf("`volley get %s --best 1` fetches those of the best", job.GetId())
+	}
+	return fmt.Sprintf("`volley get %s` fetches them", job.GetId())
+}
+
+// outputNames names the first files of a result, with their sizes.
+func outputNames(c *volleyv1.Child) string {
+	var names []string
+	for _, f := range c.GetFiles() {
+		names = append(names, fmt.Sprintf("%s (%s)", render.Clean(f.GetName()), render.Bytes(f.GetSize())))
+	}
+	return firstNames(names)
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// cachedOutputJobs is for how many jobs outputService keeps the digests of the outputs.
+const cachedOutputJobs = 16
+
+// outputService keeps the content of outputs as blobs.
+type outputService struct {
+	volleyv1.UnimplementedOutputServiceServer
+
+	engine Engine
+	blobs  *BlobService
+
+	mu sync.Mutex
+	// digests has those of the outputs of the jobs that were read lately. The inner maps are immutable.
+	digests map[uint64]map[string]bool
+}
+
+// PutOutput implements OutputService.
+func (s *outputService) PutOutput(stream grpc.ClientStreamingServer[volleyv1.PutOutputRequest, volleyv1.PutOutputResponse]) error {
+	m, err := stream.Recv()
+	if errors.Is(err, io.EOF) {
+		return request.Invalid("the stream ended before its first message, which has the digest")
+	}
+	if err != nil {
+		return err
+	}
+	has, err := s.blobs.store.Keep(m.GetDigest())
+	if err == nil && !has {
+		// The rest of the disk is for the journal.
+		if err = s.engine.CheckSpace(); err == nil {
+			err = receiveBlob(s.blobs, m.GetDigest(), m, stream.Recv)
+		}
+	}
+	if err == nil && s.blobs.peers != nil {
+		err = s.blobs.peers.Replicate(stream.Context(), [][]byte{m.GetDigest()})
+	}
+	if err != nil {
+		return request.ToStatus(err)
+	}
+	return stream.SendAndClose(&volleyv1.PutOutputResponse{})
+}
+
+// ReadOutput implements OutputService.
+func (s *outputService) ReadOutput(req *volleyv1.ReadOutputRequest, stream grpc.ServerStreamingServer[volleyv1.ReadOutputResponse]) error {
+	if req.GetOffset() < 0 {
+		return request.Invalid("offset %d is negative", req.GetOffset())
+	}
+	ctx, job := stream.Context(), uint64(0)
+	if err := request.ViewWholeJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job) { job = j.ID }); err != nil {
+		return err
+	}
+	if err := s.checkIsOutput(ctx, job, req.GetDigest()); err != nil {
+		return err
+	}
+	err := s.blobs.sendBlob(ctx, req.GetDigest(), req.GetOffset(), func(data []byte) error { return stream.Send(&volleyv1.ReadOutputResponse{Data: data}) })
+	if status.Code(err) == codes.NotFound {
+		return status.Error(codes.NotFound, "its content is lost or was damaged: `volley run --fresh` makes it again")
+	}
+	return err
+}
+
+// checkIsOutput refuses the digest of any other blob: to know a digest is no right to the content.
+func (s *outputService) checkIsOutput(ctx context.Context, job uint64, digest []byte) error {
+	s.mu.Lock()
+	known := s.digests[job]
+	s.mu.Unlock()
+	if known[string(digest)] {
+		return nil
+	}
+	known = map[string]bool{}
+	if err := jobresults.AddFilesOfJob(ctx, s.engine, s.blobs, job, known); err != nil {
+		return request.ToStatus(fmt.Errorf("list the outputs of job %d: %w", job, err))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.digests == nil || len(s.digests) >= cachedOutputJobs {
+		s.digests = map[uint64]map[string]bool{}
+	}
+	s.digests[job] = known
+	if !known[string(digest)] {
+		return status.Errorf(codes.NotFound, "%.32x is not an output of job %d", digest, job)
+	}
+	return nil
+}

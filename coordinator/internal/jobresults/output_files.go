@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobresults
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/data/rows"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// listedFileBytes is about the size of one of Child.files.
+	listedFileBytes = 100
+	// jobsPerView is how many jobs one view looks at.
+	jobsPerView = 4096
+	// clockMargin allows for the coarse times of files, and for the clocks of other coordinators.
+	clockMargin = time.Minute
+)
+
+var errJobRemoved = errors.New("the job was removed meanwhile")
+
+// mayHaveFiles reports whether results of a job may list files: its own, or those of a different job that it was
+// told to reuse.
+func mayHaveFiles(j *state.Job) bool {
+	return j.Spec.GetOutputs() != nil || j.KeptDone || len(j.Spec.GetProvenance().GetAcceptedJobs()) > 0
+}
+
+// AddOutputFiles adds the digests of the files that the results of all jobs in this coordinator's state list, and
+// reads those results for that. Files that were stored after unreportedSince may belong to results that are still
+// on their way; zero: there are none.
+func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs, named map[string]bool) (unreportedSince time.Time, _ error) {
+	seen := map[uint64]bool{}
+	for again := true; again; {
+		again = false
+		var all, withFiles []uint64
+		if err := eng.ViewLocal(ctx, func(st *state.State) { all = st.JobIDs() }); err != nil {
+			return time.Time{}, err
+		}
+		for part := range slices.Chunk(all, jobsPerView) {
+			if err := eng.ViewLocal(ctx, func(st *state.State) {
+				for _, id := range part {
+					if j := st.Job(id); j != nil && mayHaveFiles(j) && !seen[id] {
+						withFiles = append(withFiles, id)
+						if at := time.UnixMilli(j.Created).Add(-clockMargin); !j.Terminal() && (unreportedSince.IsZero() || at.Before(unreportedSince)) {
+							unreportedSince = at
+						}
+					}
+				}
+			}); err != nil {
+				return time.Time{}, err
+			}
+		}
+		for _, id := range withFiles {
+			seen[id] = true
+			if err := AddFilesOfJob(ctx, eng, blobs, id, named); errors.Is(err, errJobRemoved) {
+				again = true // a new job may have reused its results just before
+			} else if err != nil {
+				return time.Time{}, err
+			}
+		}
+	}
+	return unreportedSince, nil
+}
+
+// AddFilesOfJob adds the digests of the files that the results and rows of one job list. Those that are lost list none.
+func AddFilesOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, named map[string]bool) error {
+	add := func(e rows.Entry) error {
+		if !e.Failed { // an error is any text of the task
+			files, _ := filelist.Cut(e.Text)
+			for _, f := range files {
+				named[string(f.GetDigest())] = true
+			}
+		}
+		return nil
+	}
+	if err := eachTaskResult(ctx, eng, blobs, job, add); err != nil {
+		return err
+	}
+	var earlier []*volleyv1.EarlierRows
+	var chunks []state.RowChunk
+	if err := viewLocalJob(ctx, eng, job, func(j *state.Job) {
+		if points.DataOf(j.Spec) != nil {
+			earlier, chunks = j.EarlierRows(), j.RowChunks()
+		}
+	}); err != nil {
+		return err
+	}
+	for _, e := range earlier {
+		numbers, err := ReadRenumbering(ctx, blobs, e, sharding.MaxRecords)
+		if err == nil {
+			err = EachEarlierRow(ctx, blobs, e, numbers, add)
+		}
+		if ignoreLost(err) != nil {
+			return err
+		}
+	}
+	return ignoreLost(EachRow(ctx, blobs, chunks, add))
+}
+
+// eachTaskResult calls f with the index and the result of each task that has one.
+func eachTaskResult(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, f func(rows.Entry) error) error {
+	stored := &OutputReader{blobs: blobs}
+	defer stored.Close()
+	var list []state.Reported
+	for next, size := uint64(0), uint64(1); next < size; {
+		if err := viewLocalJob(ctx, eng, job, func(j *state.Job) {
+			size = j.Size
+			list, next = j.AppendReported(list[:0], sharding.Run{First: next, Count: size - next}, "")
+		}); err != nil {
+			return err
+		}
+		for _, r := range list {
+			var err error
+			if r.Stored.Length > 0 {
+				r.Output, err = stored.Read(ctx, r.Stored)
+			}
+			if err == nil {
+				err = f(rows.Entry{Record: r.Index, Text: r.Output})
+			}
+			if ignoreLost(err) != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func viewLocalJob(ctx context.Context, eng request.Engine, id uint64, f func(*state.Job)) error {
+	removed := errJobRemoved
+	if err := eng.ViewLocal(ctx, func(st *state.State) {
+		if j := st.Job(id); j != nil {
+			removed = nil
+			f(j)
+		}
+	}); err != nil {
+		return err
+	}
+	return removed
+}
+
+func ignoreLost(err error) error {
+	if errors.Is(err, blob.ErrNotFound) {
+		return nil
+	}
+	return err
+}

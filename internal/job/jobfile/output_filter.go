@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// outputFilter knows the files that the job writes, or that `volley get` or a run by hand has left in their
+// place. They are no inputs. The zero value knows none.
+type outputFilter struct {
+	base   string // what the names of outputs are relative to
+	claims *outputpaths.Claims
+	// globs are absolute, and also match the files of points that the job no longer has.
+	globs []string
+}
+
+// newOutputFilter checks the outputs of a job whose points or records are known. data may be nil.
+func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, root *node, data *mapData, base string) outputFilter {
+	f := outputFilter{base: base}
+	if spec.GetOutputs() == nil || r.failed() {
+		return f
+	}
+	var set *dataset.Set
+	if data != nil {
+		set = data.set
+	}
+	var err error
+	if f.claims, err = outputpaths.Claim(ctx, spec, set); err != nil {
+		at := root.get("outputs")
+		if strings.HasPrefix(err.Error(), "outputs.to") {
+			at = cmp.Or(at.get("to"), at)
+		}
+		r.errorf(at, "outputs", "", "%v", err)
+		return f
+	}
+	templates, _ := outputpaths.Parse(spec) // Claim has done so too
+	paths := templates.Globs()
+	for _, name := range paths.Names {
+		for _, glob := range []string{filepath.Join(base, name.Path), paths.Destination(name.Path)} {
+			// One that begins with a wildcard, such as *.json, may well match files that tasks read.
+			fixed := glob[:strings.IndexAny(glob+"*", "*?[")]
+			if filepath.IsAbs(glob) && !strings.HasPrefix(base+"/", fixed) && !strings.HasPrefix(spec.GetSubmitDir()+"/", fixed) {
+				f.globs = append(f.globs, glob)
+			}
+		}
+	}
+	return f
+}
+
+// isOutput reports whether a task or record writes exactly this file.
+func (f outputFilter) isOutput(abs string) bool {
+	return f.claims != nil && (f.claims.Has(abs) || f.claims.Has(strings.TrimPrefix(abs, f.base+"/")))
+}
+
+// looksLikeOutput is for files that nothing names, and that are only found in a folder.
+func (f outputFilter) looksLikeOutput(abs string) bool {
+	return f.isOutput(abs) || provenance.Ignores(f.globs, abs)
+}

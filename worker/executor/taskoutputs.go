@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
+	"github.com/volley-batch/volley/worker/records"
+)
+
+// nobody is the user and group id that stands in for a task whose own is not known any more.
+const nobody = 65534
+
+// taskOutputs saves the outputs of the current task of a slot, or those of its records. The methods that a slot
+// calls do nothing on nil, which is for a job without outputs.
+type taskOutputs struct {
+	slot      *Slot
+	task      *Task
+	templates *outputpaths.Templates
+	saver     outputfiles.Saver
+	// ctx ends with the worker, or a grace period after the task was stopped.
+	ctx         context.Context
+	cancel      context.CancelFunc
+	interrupted atomic.Bool
+	files       []*volleyv1.OutputFile // of the task itself
+	tracker     *records.Tracker       // nil: the outputs are not those of records
+
+	mu     sync.Mutex
+	dirs   []processDir // the newest last
+	reader *dataset.Reader
+}
+
+// processDir is the directory of a process, and the offsets of its records; nil: all.
+type processDir struct {
+	*outputfiles.Dir
+	offsets *sharding.Set
+}
+
+func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
+	if s.prep.outputs == nil {
+		return nil
+	}
+	o := &taskOutputs{slot: s, task: t, templates: s.prep.outputs}
+	o.saver = outputfiles.Saver{Put: s.p.cfg.Agent.PutOutput, Stopped: t.Stopped(), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
+	o.ctx, o.cancel = context.WithCancel(t.job.withCredentials(s.p.outputsCtx))
+	go o.cancelAfterStop(Grace(t.Spec))
+	return o
+}
+
+func (o *taskOutputs) cancelAfterStop(grace time.Duration) {
+	select {
+	case <-o.saver.Stopped:
+		_ = clock.Sleep(o.ctx, grace) // an error: it has ended already
+		o.cancel()
+	case <-o.ctx.Done():
+	}
+}
+
+// checkTo keeps a job from the worker's own credentials, and from making the submitter's folders on a node that
+// does not share them.
+func (o *taskOutputs) checkTo() error {
+	to, dir := o.task.Spec.GetOutputs().GetTo(), o.task.Spec.GetSubmitDir()
+	if destination.IsURL(to) && o.task.job.s3 == nil {
+		return errors.New("the job has no credentials for S3")
+	}
+	if destination.IsURL(to) || filepath.IsAbs(to) {
+		return nil
+	}
+	if _, err := os.Stat(dir); err != nil {
+		return fmt.Errorf("it has no %s", dir)
+	}
+	return nil
+}
+
+// addProcess notes where the outputs of some records will be; nil: of all.
+func (o *taskOutputs) addProcess(c *execution, offsets []sharding.Run) {
+	if o == nil {
+		return
+	}
+	dir := processDir{Dir: &outputfiles.Dir{Top: c.dir, Shared: true}}
+	if c.ownDir {
+		dir.Dir = &outputfiles.Dir{Top: c.attemptDir, Start: o.slot.prep.startSubdir}
+	}
+	if offsets != nil {
+		dir.offsets = sharding.NewSet(offsets...)
+	}
+	dir.User = sync.OnceValue(func() outputfiles.User { return o.userOf(dir.Dir) })
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.dirs = append(o.dirs, dir)
+}
+
+// userOf returns the user of the process in dir. The sandbox, which may be in the supervisor, shows that of a slot
+// by giving it the task's directory and socket.
+func (o *taskOutputs) userOf(dir *outputfiles.Dir) outputfiles.User {
+	cfg := o.slot.p.cfg
+	if !cfg.tasksHaveOtherUser() {
+		return outputfiles.User{}
+	}
+	if u := cfg.Sandbox.User; !cfg.slotsHaveOwnUsers() {
+		return outputfiles.User{UID: u.First, GID: u.GID, Groups: u.Groups}
+	}
+	owned, id := "", uint32(nobody)
+	if !dir.Shared {
+		owned = dir.Top
+	} else if o.slot.sock != nil {
+		owned = o.slot.sock.Path
+	}
+	var st syscall.Stat_t
+	if err := syscall.Lstat(owned, &st); err == nil && st.Uid != 0 {
+		id = st.Uid
+	}
+	return outputfiles.User{UID: id, GID: id, OfSlot: true}
+}
+
+// saveOfTask saves the outputs of a task whose process has ended with r, or changes r to say why not. It precedes the
+// last checkpoint, which removes its directory.
+func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
+	if o == nil || o.templates.OfRecords || !r.succeeded() || requestsRequeue(c.task, c.dir, r) {
+		return
+	}
+	o.addProcess(c, nil)
+	paths, err := o.pathsOfTask(c)
+	if err == nil {
+		o.files, err = o.saver.Save(o.ctx, o.dirs[len(o.dirs)-1].Dir, paths)
+	}
+	switch {
+	case errors.Is(err, outputfiles.ErrInterrupted):
+		o.setInterrupted(r)
+	case err != nil:
+		r.Outcome, r.Reason = volleyv1.Outcome_OUTCOME_FAILED, joinReasons(err.Error(), r.Reason)
+	}
+}
+
+func (o *taskOutputs) pathsOfTask(c *execution) (outputpaths.Paths, error) {
+	if c.records.Count == 0 { // it was adopted
+		if err := o.slot.computeParameters(c); err != nil {
+			return outputpaths.Paths{}, err
+		}
+	}
+	paths, err := o.templates.Expand(outputpaths.Values{Point: c.parameters, Job: o.task.JobID, Index: c.index, First: c.records.First})
+	if m := o.task.Spec.GetMultiNode(); m != nil && c.index != uint64(m.GetMainNode())*sharding.RanksPerNode(m) {
+		// What all ranks would find, or only one writes, is left to the main rank.
+		paths.Names = slices.DeleteFunc(paths.Names, func(n outputpaths.Name) bool { return !n.HasIndex && (n.Glob == "" || !c.ownDir) })
+	}
+	return paths, err
+}
+
+// setInterrupted takes back the success of a task whose outputs are not all stored.
+func (o *taskOutputs) setInterrupted(r *Result) {
+	r.Outcome, r.Reason, r.parts = volleyv1.Outcome_OUTCOME_KILLED, outputfiles.ErrInterrupted.Error(), nil
+	if !o.task.IsStopped() { // the worker leaves
+		r.Abandoned, r.Lost = o.task.Supervised, !o.task.Supervised
+	}
+}
+
+// followRecords has the outputs of each record saved before it counts as done.
+func (o *taskOutputs) followRecords(tracker *records.Tracker) {
+	if o != nil && o.templates.OfRecords {
+		o.tracker, o.reader = tracker, o.slot.namingReader()
+		tracker.SetSaveOutputs(o.saveOfRecord)
+	}
+}
+
+// saveOfRecord is a records.SaveOutputs.
+func (o *taskOutputs) saveOfRecord(offset uint64) func() ([]*volleyv1.OutputFile, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var dir *outputfiles.Dir
+	for _, d := range slices.Backward(o.dirs) {
+		if d.offsets == nil || d.offsets.Contains(offset) {
+			dir = d.Dir
+			break
+		}
+	}
+	var paths outputpaths.Paths
+	record := o.tracker.Record(offset)
+	point, err := o.reader.Point(record)
+	if err == nil {
+		paths, err = o.templates.Expand(outputpaths.Values{Point: point, Job: o.task.JobID, Index: record})
+	}
+	if dir == nil {
+		err = errors.New("its outputs were lost in a restart of the worker")
+	}
+	return func() ([]*volleyv1.OutputFile, error) {
+		if err != nil {
+			return nil, err
+		}
+		files, err := o.saver.Save(o.ctx, dir, paths)
+		if errors.Is(err, outputfiles.ErrInterrupted) {
+			o.interrupted.Store(true)
+			return nil, records.ErrUnanswered
+		}
+		return files, err
+	}
+}
+
+// awaitRecords blocks while outputs of records are being read.
+func (o *taskOutputs) awaitRecords() {
+	if o != nil && o.tracker != nil {
+		o.tracker.AwaitOutputs()
+	}
+}
+
+// checkRecords changes r if a record that the program has done is unanswered.
+func (o *taskOutputs) checkRecords(r *Result) {
+	o.awaitRecords()
+	if o != nil && o.interrupted.Load() && !r.Lost && !r.Abandoned {
+		o.setInterrupted(r)
+	}
+}
+
+// removeLater has a file of the last process removed with the outputs, since it may be one of them.
+func (o *taskOutputs) removeLater(name string) {
+	if n := len(o.dirs); n > 0 {
+		o.dirs[n-1].MarkSaved(name)
+	}
+}
+
+// close removes the saved files of a task that has ended with r.
+func (o *taskOutputs) close(r *Result) {
+	if o == nil {
+		return
+	}
+	o.cancel()
+	o.slot.outputs = nil
+	r.Reason = joinReasons(r.Reason, o.saver.Warning())
+	if r.Abandoned || o.task.MultiNode != nil { // other ranks may still read them
+		return
+	}
+	for _, dir := range o.dirs {
+		dir.RemoveSaved(o.slot.prep.hasInput, o.slot.warm == nil)
+	}
+}

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package outputfiles saves the outputs of tasks and records: it finds them in a working directory, stores their
+// content with the coordinator, and copies them to the job's `to`.
+//
+// Storing waits for a coordinator that is away or full, so that no work is lost. A copy that fails is only a warning:
+// the content is safe by then, and a client can copy it.
+//
+// A worker may be root. So files are read and written as the task's user, and no link is followed out of the task's
+// directory.
+package outputfiles

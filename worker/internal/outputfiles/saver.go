@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package outputfiles
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// filesAtOnce is how many files of one result are saved at a time.
+	filesAtOnce = 4
+	// The pause before another try to store a file doubles from firstPause to maxPause.
+	firstPause = 100 * time.Millisecond
+	maxPause   = 30 * time.Second
+)
+
+// ErrInterrupted says that the task was stopped, or the worker leaves, before its outputs were stored.
+var ErrInterrupted = errors.New("stopped while its outputs were being saved")
+
+// PutFunc stores content with the coordinator. Errors of the call have a gRPC status, those of content have none.
+type PutFunc func(ctx context.Context, digest []byte, content io.Reader) error
+
+// Saver saves the outputs of one task, or of its records. It is safe for concurrent use.
+type Saver struct {
+	Put PutFunc
+	// Stopped ends the waiting for the coordinator.
+	Stopped <-chan struct{}
+	// CheckTo returns why this node cannot copy to the job's `to`.
+	CheckTo func() error
+	Log     *slog.Logger
+
+	warning atomic.Pointer[string]
+	// copyFailed spares the other records of the task the wait for a server that is away.
+	copyFailed atomic.Bool
+}
+
+// Warning says what was left out or not copied; empty: nothing.
+func (s *Saver) Warning() string {
+	if text := s.warning.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// Save stores and copies the outputs of one result, and returns them sorted by name. Nothing is copied unless all
+// are stored. S3 is written with the client of ctx.
+func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]*volleyv1.OutputFile, error) {
+	root, err := dir.open()
+	if errors.Is(err, fs.ErrNotExist) { // the process has left nothing
+		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 {
+			return nil, missingError(paths.Names[i].Path)
+		}
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the outputs: %w", err)
+	}
+	defer root.Close() //nolint:errcheck // only read
+	user := dir.User()
+	names, err := s.findFiles(root, user, paths)
+	if err != nil {
+		return nil, err
+	}
+	files := make([]*volleyv1.OutputFile, len(names))
+	if err := eachFile(root, user, names, func(i int, f *os.File) (err error) {
+		if files[i], err = describeFile(f, names[i]); err == nil {
+			err = s.storeFile(ctx, f, files[i])
+		}
+		if err != nil {
+			return fmt.Errorf("the output %s: %w", names[i], err)
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	if len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
+		return nil, errTooMany
+	}
+	if len(names) > 0 && paths.Destination(names[0]) != "" && !s.copyFailed.Load() {
+		if err = s.CheckTo(); err == nil {
+			err = eachFile(root, user, names, func(i int, f *os.File) error { return copyFile(ctx, f, files[i], user, paths.Destination(names[i])) })
+		}
+		s.warnOfCopy(err)
+	}
+	dir.MarkSaved(names...)
+	return files, nil
+}
+
+func (s *Saver) findFiles(root *os.Root, user User, paths outputpaths.Paths) ([]string, error) {
+	f := finder{root: root, files: map[string]bool{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
+	err := runAs(user, func() error {
+		for _, name := range paths.Names {
+			if err := f.addName(name); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return slices.Sorted(maps.Keys(f.files)), err
+}
+
+// eachFile opens files and calls use for them, several at a time, until there is an error.
+func eachFile(root *os.Root, user User, names []string, use func(i int, f *os.File) error) error {
+	group, failed := errgroup.WithContext(context.Background())
+	group.SetLimit(filesAtOnce)
+	for i := 0; i < len(names) && failed.Err() == nil; i++ {
+		group.Go(func() error {
+			var f *os.File
+			if err := runAs(user, func() (err error) {
+				f, err = root.OpenFile(names[i], os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
+				return err
+			}); err != nil {
+				return fmt.Errorf("read the outputs: %w", err)
+			}
+			defer f.Close()
+			return use(i, f)
+		})
+	}
+	return group.Wait()
+}
+
+func describeFile(f *os.File, name string) (*volleyv1.OutputFile, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("it is not a regular file")
+	}
+	hash := sha256.New()
+	size, err := io.Copy(hash, io.LimitReader(f, info.Size()))
+	return &volleyv1.OutputFile{Name: name, Size: size, Mode: uint32(info.Mode().Perm()), Digest: hash.Sum(nil)}, err
+}
+
+// storeFile tries until the coordinator has the content, or refuses it for good.
+func (s *Saver) storeFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile) error {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		err := s.Put(ctx, file.GetDigest(), io.NewSectionReader(f, 0, file.GetSize()))
+		switch answer, isOfCall := status.FromError(err); {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return ErrInterrupted
+		case !isOfCall:
+			return err
+		case answer.Code() == codes.InvalidArgument:
+			return fmt.Errorf("it is too large, or was still being written: %s", answer.Message())
+		case pause == firstPause:
+			s.Log.Warn("cannot store an output; its task waits and tries again", "file", file.GetName(), "error", answer.Message())
+		}
+		select {
+		case <-time.After(pause):
+		case <-s.Stopped:
+			return ErrInterrupted
+		case <-ctx.Done():
+			return ErrInterrupted
+		}
+	}
+}
+
+func copyFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile, user User, to string) error {
+	if destination.IsURL(to) {
+		user = User{} // the credentials decide
+	}
+	return runAs(user, func() error {
+		if user.OfSlot {
+			if err := makeSharedFolder(filepath.Dir(to)); err != nil {
+				return err
+			}
+		}
+		return destination.Write(ctx, to, destination.Options{Mode: fs.FileMode(file.GetMode()), Digest: file.GetDigest()}, func(w io.Writer) error {
+			hash := sha256.New()
+			_, err := io.Copy(io.MultiWriter(w, hash), io.LimitReader(f, file.GetSize()))
+			if err == nil && !bytes.Equal(hash.Sum(nil), file.GetDigest()) {
+				return errors.New("the file has changed since it was stored")
+			}
+			return err
+		})
+	})
+}
+
+// warnOfCopy notes why a copy has failed. err may be nil.
+func (s *Saver) warnOfCopy(err error) {
+	if err == nil {
+		return
+	}
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err // so that it is one warning for all tasks
+	}
+	s.copyFailed.Store(true)
+	s.warning.Store(new("the node has left the copy to outputs.to for `volley run` or `volley get --restore`: " + err.Error()))
+}
