@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package outputfiles
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func saveEntry(t *testing.T, s *Saver, dir, entry, to string) ([]*volleyv1.OutputFile, error) {
+	t.Helper()
+	templates, err := outputpaths.Parse(&volleyv1.JobSpec{Outputs: &volleyv1.Outputs{Files: []string{entry}, To: to}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths, _ := templates.Expand(outputpaths.Values{})
+	s.Log, s.CheckTo = slog.New(slog.DiscardHandler), func() error { return nil }
+	return s.Save(t.Context(), &Dir{Top: dir, User: func() User { return User{} }}, paths)
+}
+
+func TestWhatEntriesName(t *testing.T) {
+	t.Parallel()
+	task := exec.Command("sh", "-ec", "mkdir -p d/e odd; touch a.png .b.png d/.c d/e/f.png; ln -s a.png best; mkfifo pipe; ln -s .. odd/loop")
+	task.Dir = t.TempDir()
+	if err := task.Run(); err != nil {
+		t.Fatal(err)
+	}
+	for entry, want := range map[string]string{
+		"*.png": "a.png;", "**/*.png": "a.png d/e/f.png;", "d/": "d/.c d/e/f.png;", "d/**": "d/e/f.png;", "*/e/f.png": "d/e/f.png;", "best": "best;", "x/*": ";",
+		"x": ";the output x is missing", "pipe": ";the output pipe: it is not a regular file", "odd": `;"odd/loop" is left out`,
+	} {
+		s := &Saver{Put: func(context.Context, []byte, io.Reader) error { return nil }}
+		files, err := saveEntry(t, s, task.Dir, entry, "")
+		var names []string
+		for _, f := range files {
+			names = append(names, f.GetName())
+		}
+		got := strings.Join(names, " ") + ";" + s.Warning()
+		if err != nil {
+			got += err.Error()
+		}
+		if !strings.HasPrefix(got, want) || strings.HasSuffix(want, ";") && got != want {
+			t.Errorf("%s: got %s, want %s", entry, got, want)
+		}
+	}
+}
+
+func TestStopEndsTheWait(t *testing.T) {
+	t.Parallel()
+	dir, stopped := t.TempDir(), make(chan struct{})
+	if err := os.WriteFile(dir+"/m", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	close(stopped)
+	s := &Saver{Stopped: stopped, Put: func(context.Context, []byte, io.Reader) error { return status.Error(codes.Unavailable, "away") }}
+	if _, err := saveEntry(t, s, dir, "m", dir+"/to"); !errors.Is(err, ErrInterrupted) {
+		t.Errorf("got %v", err)
+	}
+	if _, err := os.Stat(dir + "/to"); err == nil {
+		t.Error("an output was copied that is not stored")
+	}
+}
