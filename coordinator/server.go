@@ -250,6 +250,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	if c.Cluster == nil {
 		select {
 		case <-s.engine.Leads():
+			s.running.Go(s.resumeAPI)
 		case err := <-s.errs:
 			return nil, err
 		case <-ctx.Done():
@@ -614,11 +615,19 @@ func (s *Server) reopenJournal(ctx context.Context, old journal.Journal) (journa
 	return s.openJournal()
 }
 
+// resumeAPI continues the work of the previous leader.
+func (s *Server) resumeAPI() {
+	for errors.Is(s.engine.View(context.Background(), s.api.Resume), engine.ErrStalled) { // other errors end the leadership
+		s.cfg.Logger.Warn("maps that grow wait for the journal")
+	}
+}
+
 // leadershipChanged is called by the engine when this coordinator gains or
 // loses the leadership.
 func (s *Server) leadershipChanged(leads bool) {
 	if leads {
 		s.cfg.Logger.Info("coordinator leads", "id", s.cfg.Cluster.NodeID)
+		s.running.Go(s.resumeAPI)
 		return
 	}
 	s.dispatch.Reset()

@@ -161,7 +161,7 @@ func TestJobFiles(t *testing.T) {
 		{"images/sizes.yaml", "", "image-sizes", 30, []string{"sizes.py"}},
 		{"images/corrupt.yaml", "classify", "label-corrupt", 3, []string{"classify", "model.json"}},
 		{"allreduce/allreduce.yaml", "allreduce", "allreduce", 4, []string{"allreduce"}},
-		{"crawler/crawl.yaml", "crawler", "crawl", 20, []string{"crawler"}},
+		{"crawler/crawl.yaml", "crawler", "crawl", 1, []string{"crawler"}},
 		{"gpu/share.yaml", "", "share-gpus", 8, nil},
 		{"slurm-array/array.yaml", "", "basel", 20, []string{"task.sh"}},
 		{"words/count.yaml", "", "count-words", 8, []string{"count.sh"}},

@@ -41,6 +41,8 @@ type lease struct {
 	pool string
 	// knownCheckpoints maps an index to the number of the checkpoint from which its task must resume.
 	knownCheckpoints map[uint64]uint64
+	// addedRecords has Grant.added_records by index, until their tasks end.
+	addedRecords map[uint64]string
 	// doneRecords are the records of a map that its tasks must not do again; nil: there are none.
 	doneRecords *sharding.RecordSet
 	multiNode   *multiNode   // nil: its tasks start one by one
@@ -160,6 +162,16 @@ func (l *lease) noteDoneRecords(g *volleyv1.Grant) {
 				l.doneRecords.Add(r.GetIndex(), sharding.Run{First: p[0], Count: p[1]})
 			}
 		}
+	}
+}
+
+// noteAddedRecords keeps the records that come with a grant.
+func (l *lease) noteAddedRecords(g *volleyv1.Grant) {
+	for _, r := range g.GetAddedRecords() {
+		if l.addedRecords == nil {
+			l.addedRecords = map[uint64]string{}
+		}
+		l.addedRecords[r.GetIndex()] = r.GetFields()
 	}
 }
 

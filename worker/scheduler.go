@@ -223,6 +223,7 @@ func (sc *scheduler) acceptGrant(l *lease, g *volleyv1.Grant) error {
 		l.noteKnownCheckpoints(g)
 	}
 	l.noteDoneRecords(g)
+	l.noteAddedRecords(g)
 	l.pool = g.GetPool()
 	if err := sc.grantDevices(l, g); err != nil {
 		return err
@@ -419,6 +420,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	t.Index, t.Count, t.Attempt, t.Lease, t.Pool = first, s.held.Count, s.held.Attempt, l.ID(), l.pool
 	t.Prepared, t.Image, t.Supervised = l.job.prep.For(t), l.job.image, l.job.Supervised
 	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
+	t.AddedRecord = l.addedRecords[first]
 	if t.Prepared.FetchesObjects() {
 		t.Prepared.ClaimObjects(t)
 		sc.prefetchObjects(l.job)
@@ -458,6 +460,7 @@ func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) 
 		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
 	} else {
 		sc.addToReport(l, s, r)
+		delete(l.addedRecords, t.Index)
 	}
 	if t.Objects != nil {
 		sc.prefetchObjects(l.job) // first, so that a task that was requeued keeps its files

@@ -529,9 +529,13 @@ func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
 			{Name: "index", Value: f.Index}, {Name: "name", Value: f.GetRecordName()}, {Name: "task", Value: f.GetRecordTask()}, {Name: "error", Value: f.StatusReason},
 		})
 	}
-	return append(outcomeObject(j), render.Field{Name: "records", Value: render.Object{
+	records := render.Object{
 		{Name: "total", Value: c.Total}, {Name: "reused", Value: c.Reused}, {Name: "done", Value: c.Done}, {Name: "failed", Value: c.Failed}, {Name: "errors", Value: failures},
-	}})
+	}
+	if note := progress.GrowthText(j); note != "" {
+		records = append(records, render.Field{Name: "growth_note", Value: note})
+	}
+	return append(outcomeObject(j), render.Field{Name: "records", Value: records})
 }
 
 // outcomeObject is the part of outcome that every job has.

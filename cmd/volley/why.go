@@ -93,6 +93,9 @@ func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r 
 	if text := progress.RecordsText(r); text != "" && ref.String() == ref.ID {
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
+	if text := progress.GrowthText(r.Job); text != "" && ref.String() == ref.ID {
+		fmt.Fprintf(a.out, "  %s\n", text)
+	}
 	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
 	if err := progress.Remarks(a.out, r); err != nil {
 		return err

@@ -54,6 +54,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	out := &volleyv1.DescribeJobsResponse{}
 	var jobs []uint64
 	var specs []*volleyv1.JobSpec
+	var addedRecords [][]string
 	running := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
 	var stored jobresults.StoredOutputs
@@ -99,6 +100,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			}
 			out.Jobs = append(out.Jobs, d)
 			jobs, specs = append(jobs, job), append(specs, j.Spec)
+			addedRecords = append(addedRecords, j.AddedRecords())
 		}
 	})
 	if err != nil {
@@ -129,6 +131,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		}
 		if p, err := jd.points.Get(jobs[n], specs[n]); err == nil {
 			_ = p.OpenData(ctx, jd.outputs.Blobs) // without it the task has no parameters
+			p.SetAdded(addedRecords[n])
 			d.Child.Params = p.Params(d.Child.GetIndex())
 			p.Close()
 		}

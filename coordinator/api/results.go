@@ -174,6 +174,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	var out []*volleyv1.Child
 	var stored jobresults.StoredOutputs
 	err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+		r.points.SetAdded(j.AddedRecords())
 		size := 0
 		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < jobresults.RowBytes; scanned++ {
 			if r.touched && scanned&0x3ff == 0 {
@@ -219,6 +220,7 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 		var out []*volleyv1.Child
 		var stored jobresults.StoredOutputs
 		err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+			r.points.SetAdded(j.AddedRecords())
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < jobresults.RowBytes {
 				c := st.Task(j, best[0].Index)

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/coordinator/internal/grower"
 )
 
 // Engine is what the API needs of the engine.
@@ -117,6 +118,7 @@ type Server struct {
 
 	hub    *hub
 	points *points.Cache
+	grower *grower.Grower
 }
 
 // jobService implements JobService and SubmitService, with one type for each group of calls.
@@ -157,7 +159,7 @@ func New(c Config) *Server {
 	}
 	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
-		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: cache,
+		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: cache, grower: grower.New(c.Engine, cache, blobs),
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
@@ -207,10 +209,14 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 
 // Release passes the effects of a durable batch to the watchers of jobs, see
 // engine.Release.
-func (s *Server) Release(_ *state.State, effects []state.Effect) {
+func (s *Server) Release(st *state.State, effects []state.Effect) {
 	s.Aws.release(effects)
 	s.hub.release(effects)
+	s.grower.Release(st, effects)
 }
+
+// Resume continues the work of the previous leader. Call it in a view when leadership begins.
+func (s *Server) Resume(st *state.State) { s.grower.Resume(st) }
 
 // Reset ends all watches and drops cached points. Call it on loss of
 // leadership: the next state may have other jobs under the same numbers. It
@@ -218,6 +224,7 @@ func (s *Server) Release(_ *state.State, effects []state.Effect) {
 func (s *Server) Reset() {
 	s.hub.reset(request.ToStatus(engine.ErrNotLeader))
 	s.events.reset(request.ToStatus(engine.ErrNotLeader))
+	s.grower.Reset()
 	s.points.Clear()
 	s.Aws.drop()
 	s.jobs.planner.DropCachedPlan()
@@ -226,5 +233,6 @@ func (s *Server) Reset() {
 // Close ends all watches. It does not wait for their calls to return.
 func (s *Server) Close() {
 	s.hub.close()
+	s.grower.Close()
 	s.jobs.planner.DropCachedPlan()
 }

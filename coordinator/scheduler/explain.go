@@ -50,6 +50,10 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		r.Reason = what + " was cancelled, which its node has not confirmed yet; until then it may still start there"
 		return r
 	}
+	if c := j.Counts(); task == nil && j.AwaitsRecords() && c.Succeeded+c.Failed == j.Size {
+		r.Reason = what + " waits while its rows are searched for new records"
+		return r
+	}
 	switch r.State {
 	case volleyv1.JobState_JOB_STATE_SUCCEEDED:
 		r.Reason = what + " has succeeded"

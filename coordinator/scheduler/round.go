@@ -578,6 +578,9 @@ func topUpLevel(j *state.Job, slots, want uint64) uint64 {
 	return slots + (want-slots)/2
 }
 
+// maxAddedBacklog bounds the backlog of a lease of a map that grows, whose records travel in grants.
+const maxAddedBacklog = 256
+
 // sizeForTasks is leaseSize for tasks that have a process each, and take mean microseconds.
 func (r *round) sizeForTasks(j *state.Job, mean, slots, leases uint64) uint64 {
 	workers := max(r.s.ReadyWorkers(), 1)
@@ -591,6 +594,9 @@ func (r *round) sizeForTasks(j *state.Job, mean, slots, leases uint64) uint64 {
 	least := slots
 	if fetchesObjects(j) && j.Ready() >= slots*uint64(workers)*leases {
 		least = 2 * slots // the worker fetches the objects of a slot's next task meanwhile
+	}
+	if len(j.AddedRecords()) > 0 {
+		want = min(want, slots+maxAddedBacklog)
 	}
 	return max(min(want, share, r.p.opts.MaxLease), least)
 }

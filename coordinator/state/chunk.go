@@ -186,7 +186,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 	if m.GetBase() > j.Size>>chunkBits {
 		return fmt.Errorf("job %d: chunk %d lies behind its size %d", j.ID, m.GetBase(), j.Size)
 	}
-	c := newChunk(j.epoch, j.Size, m.GetBase()<<chunkBits)
+	c := newChunk(j.epoch, j.MaxSize(), m.GetBase()<<chunkBits)
 	n := len(c.recs)
 	if len(m.GetRecords()) != n*recordSize || len(m.GetOutput())%max(n, 1) != 0 || len(m.GetMetric())%max(n, 1) != 0 {
 		return fmt.Errorf("job %d: chunk %d has columns of %d bytes, %d outputs, %d metrics for %d records",

@@ -152,7 +152,7 @@ func (j *Job) allSucceeded() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
-	return j.terminal && j.failed == 0 && !j.records.allFailed()
+	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows()
 }
 
 // Counts of the tasks by state.
@@ -409,7 +409,7 @@ func (j *Job) writableRecord(i uint64) (*chunk, uint16, *record) {
 	c := j.chunks[i>>chunkBits]
 	switch {
 	case c == nil:
-		c = newChunk(j.epoch, j.Size, i&^(chunkLen-1))
+		c = newChunk(j.epoch, j.MaxSize(), i&^(chunkLen-1))
 		j.chunks[i>>chunkBits] = c
 	case c.epoch != j.epoch:
 		c = c.clone(j.epoch)
@@ -635,7 +635,54 @@ func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 }
 
 // RecordCounts counts the records of a map with Map.data; nil for other jobs.
-func (j *Job) RecordCounts() *volleyv1.RecordCounts { return j.records.counts(j.succeeded == j.Size) }
+func (j *Job) RecordCounts() *volleyv1.RecordCounts {
+	counts := j.records.counts(j.succeeded == j.Size)
+	if j.Growth().isEnabled() {
+		counts.Growing = j.Live()
+	}
+	return counts
+}
+
+// Growth of a map with Map.grow. It may be kept.
+func (j *Job) Growth() Growth {
+	if j.records == nil {
+		return Growth{}
+	}
+	return j.records.growth
+}
+
+// AddedRecords are Growth.Records.
+func (j *Job) AddedRecords() []string { return j.Growth().Records }
+
+// AwaitsRecords reports whether the job cannot end before the leader has looked for new records in its rows.
+func (j *Job) AwaitsRecords() bool { return j.Growth().hasUnreadRows() && !j.cancel }
+
+// MaxSize is the number of tasks that the job may come to have.
+func (j *Job) MaxSize() uint64 {
+	return max(j.Size, j.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords())
+}
+
+// addedRecord returns the record of task i if a row has added it, or else "".
+func (j *Job) addedRecord(i uint64) string {
+	added := j.AddedRecords()
+	if seeds := j.Size - uint64(len(added)); i >= seeds {
+		return added[i-seeds]
+	}
+	return ""
+}
+
+// grantedAddedRecords returns the added records of some tasks, for their grant.
+func (j *Job) grantedAddedRecords(tasks *sharding.Set) (list []*volleyv1.AddedRecord) {
+	if len(j.AddedRecords()) == 0 {
+		return nil
+	}
+	for i := range tasks.All() {
+		if fields := j.addedRecord(i); fields != "" {
+			list = append(list, &volleyv1.AddedRecord{Index: i, Fields: fields})
+		}
+	}
+	return list
+}
 
 // DoneRecords returns the offsets of the done records of a task that has not succeeded. Of a task that has,
 // all are done but its FailedRecords.
@@ -968,7 +1015,7 @@ func (j *Job) statusReason() string {
 	switch {
 	case j.multiNode != nil:
 		return multiNodeReason(j)
-	case j.cancel && j.failed > 0:
+	case j.cancel && (j.failed > 0 || j.Growth().hasUnreadRows()):
 		return j.cancelReason
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency

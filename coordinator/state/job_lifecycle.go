@@ -39,7 +39,7 @@ type jobLifecycle struct {
 // jobChanged is the last step of every change to a job. It updates what is derived from
 // the job's tasks, ends the job if they have all ended, and emits a JobEffect.
 func (lc *jobLifecycle) jobChanged(j *Job) {
-	over := j.succeeded+j.failed == j.Size
+	over := j.succeeded+j.failed == j.Size && !j.AwaitsRecords()
 	if j.multiNode != nil {
 		lc.multiNode.advance(j)
 		over = j.multiNode.Done()
@@ -98,6 +98,7 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	lc.jobs.add(j)
 	lc.countLive(j, 1)
 	if j.records != nil {
+		j.records.growth.Records, _ = inheritedRecords(lc.jobs, op) // checkSubmit has returned the error
 		j.records.addReused(j, op)
 	}
 	before := lc.step.events.beginSubmit(j)
@@ -106,6 +107,33 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	lc.jobChanged(j)
 	lc.step.events.recordDifferences(j, before)
 	return Result{Job: j.ID}, nil
+}
+
+// addRecords gives a map with Map.grow a task for each new record.
+func (lc *jobLifecycle) addRecords(op *journalv1.AddRecords) (Result, error) {
+	j, added := lc.jobs.byID[op.GetJob()], sharding.Run{First: op.GetSize(), Count: uint64(len(op.GetRecords()))}
+	switch {
+	case j == nil || !j.AwaitsRecords() || j.Size != op.GetSize() || j.Growth().Reruns != op.GetReruns():
+		return Result{}, fmt.Errorf("add records: %w: job %d has changed meanwhile", ErrConflict, op.GetJob())
+	case added.End() > j.MaxSize() || op.GetReadVersion() > j.Growth().RowsVersion || slices.Contains(op.GetRecords(), ""):
+		return Result{}, fmt.Errorf("add records: %w: %d to job %d, from version %d of its rows", ErrInvalid, added.Count, j.ID, op.GetReadVersion())
+	}
+	j = lc.jobs.writable(j.ID)
+	g := &j.records.growth
+	g.Records, g.ReadVersion, g.Note = append(g.Records, op.GetRecords()...), max(g.ReadVersion, op.GetReadVersion()), op.GetNote()
+	j.Size = added.End()
+	switch {
+	case added.Count == 0:
+	case j.UnsatisfiedDependencies() > 0: // the rows are those of an earlier job
+		lc.step.events.appendEvent(j, added, stateSubmitted, statePending, 0)
+		lc.checkJobDependencies(j)
+		lc.releaseReady(j)
+	default:
+		lc.step.events.appendEvent(j, added, stateSubmitted, stateRunnable, 0)
+		j.ready.AddRange(added.First, added.Count)
+	}
+	lc.jobChanged(j)
+	return Result{Count: added.Count}, nil
 }
 
 // cancel fails the tasks that have not started and, with terminate, stops those that run. To
@@ -383,9 +411,9 @@ func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
 		lc.multiNode.rerun(j)
 	} else {
 		// A map whose records were all skipped has failed without a failed task.
-		failedOnly = failedOnly && j.failed > 0
+		failedOnly = failedOnly && (j.failed > 0 || j.Growth().hasUnreadRows())
 		if count = rerunTasks(j, failedOnly); !failedOnly {
-			j.records = newMapRecords(j.Spec)
+			j.records = j.records.forRerun(j.Spec)
 		}
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
@@ -862,7 +890,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 		if j.terminal != j.multiNode.Done() {
 			return fmt.Errorf("terminal is %v in phase %d", j.terminal, j.multiNode.Phase)
 		}
-	} else if j.terminal != (succeeded+failed == j.Size) {
+	} else if j.terminal != (succeeded+failed == j.Size && !j.AwaitsRecords()) {
 		return fmt.Errorf("terminal is %v with %d of %d ended", j.terminal, succeeded+failed, j.Size)
 	}
 	if c := j.Spec.GetConcurrency(); c > 0 && j.slots > c {

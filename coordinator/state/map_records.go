@@ -38,6 +38,7 @@ type mapRecords struct {
 	// them, so they are only appended to or replaced.
 	rowBlobs []string
 	heldRows []byte
+	growth Growth
 }
 
 // reportTime is when a report has arrived, in Unix milliseconds, and from which attempt.
@@ -52,8 +53,20 @@ func newMapRecords(spec *volleyv1.JobSpec) *mapRecords {
 	if d == nil {
 		return nil
 	}
-	return &mapRecords{data: d, done: sharding.NewRecordSet(d), failed: sharding.NewRecordSet(d), lastDone: map[uint64]reportTime{}}
+	return &mapRecords{data: d, done: sharding.NewRecordSet(d), failed: sharding.NewRecordSet(d), lastDone: map[uint64]reportTime{}, growth: newGrowth(spec)}
 }
+
+// forRerun returns the same records, none of which has run. m may be nil.
+func (m *mapRecords) forRerun(spec *volleyv1.JobSpec) *mapRecords {
+	fresh := newMapRecords(spec)
+	if m != nil && m.growth.isEnabled() {
+		fresh.growth.Records, fresh.growth.Reruns = m.growth.Records, m.growth.Reruns+1
+	}
+	return fresh
+}
+
+// total is the number of records so far.
+func (m *mapRecords) total() uint64 { return m.data.GetRecords() + uint64(len(m.growth.Records)) }
 
 // tasksOf returns the tasks that a report is about; false: the map has no such records. checkRecordReport
 // must have accepted the report.
@@ -105,6 +118,9 @@ func (m *mapRecords) applyReport(r *volleyv1.RecordReport, repeated bool, when r
 		return // all its records were done, and have their rows
 	}
 	m.holdRows(r.GetRows())
+	if m.growth.isEnabled() && len(r.GetRows()) > 0 {
+		m.growth.RowsVersion++
+	}
 }
 
 // timeSinceDone is Job.timeSinceCheckpoint for the last record that the attempt has done. m may be nil.
@@ -151,7 +167,7 @@ func (m *mapRecords) taskFailed(i uint64) {
 
 // allFailed reports whether every record of the data set has failed. m may be nil.
 func (m *mapRecords) allFailed() bool {
-	return m != nil && m.failed.Len() > 0 && m.failed.Len() >= m.data.GetRecords()
+	return m != nil && m.failed.Len() > 0 && m.failed.Len() >= m.total()
 }
 
 // storeRows replaces the first held rows with the blob that has them; false: they have changed meanwhile.
@@ -182,7 +198,7 @@ func (m *mapRecords) counts(whole bool) *volleyv1.RecordCounts {
 		return nil
 	}
 	// The sizes of shards are not known here, so reports could name more records than there are.
-	c := &volleyv1.RecordCounts{Total: m.data.GetRecords(), HasRows: len(m.heldRows)+len(m.rowBlobs) > 0}
+	c := &volleyv1.RecordCounts{Total: m.total(), GrowthNote: m.growth.Note, HasRows: len(m.heldRows)+len(m.rowBlobs) > 0}
 	c.HasRows = c.HasRows || slices.ContainsFunc(m.earlierRows(), func(e *volleyv1.EarlierRows) bool { return len(e.GetBlobs()) > 0 })
 	c.Failed = min(m.failed.Len(), c.Total)
 	c.Reused = min(m.reusedCount, c.Total-c.Failed)
@@ -208,6 +224,7 @@ func (m *mapRecords) snapshot() *journalv1.SnapshotRecords {
 	}
 	s := &journalv1.SnapshotRecords{
 		ReusedCount: m.reusedCount, DoneCount: m.doneCount, Done: m.done.AppendPacked(nil), Failed: m.failed.AppendPacked(nil),
+		Growth: m.growth.snapshot(),
 	}
 	for _, digest := range m.rowBlobs {
 		s.RowBlobs = append(s.RowBlobs, []byte(digest))
@@ -227,6 +244,7 @@ func (m *mapRecords) restore(s *journalv1.SnapshotRecords) error {
 		return nil
 	}
 	m.reusedCount, m.doneCount, m.heldRows = s.GetReusedCount(), s.GetDoneCount(), s.GetHeldRows()
+	m.growth = readGrowth(s.GetGrowth())
 	for _, digest := range s.GetRowBlobs() {
 		m.rowBlobs = append(m.rowBlobs, string(digest))
 	}
@@ -258,6 +276,9 @@ func (m *mapRecords) check(j *Job) error {
 		if i >= j.Size {
 			return fmt.Errorf("failed records are kept for task %d, which does not exist", i)
 		}
+	}
+	if m.growth.isEnabled() && m.total() != j.Size {
+		return fmt.Errorf("it has grown to %d records, and has %d tasks", m.total(), j.Size)
 	}
 	if m.done.Overlaps(m.failed) {
 		return errors.New("a record is done and has failed")
@@ -312,6 +333,9 @@ func checkRecordsSubmit(op *journalv1.Submit) error {
 		return nil
 	}
 	total, size := m.data.GetRecords(), op.GetSize()
+	if m.growth.isEnabled() {
+		total = size // see inheritedRecords
+	}
 	switch {
 	case op.GetSpec().GetMultiNode() != nil:
 		return fmt.Errorf("%w: a multi-node job cannot be a map", ErrInvalid)

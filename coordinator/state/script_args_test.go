@@ -133,6 +133,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		}}}
 	case "report":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: a.report(s)}}
+	case "addrecords":
+		return &journalv1.Entry{Op: &journalv1.Entry_AddRecords{AddRecords: a.addRecords(s)}}
 	case "storerows":
 		return &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: a.storeRows(s)}}
 	case "lost":

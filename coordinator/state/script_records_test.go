@@ -29,6 +29,10 @@ func (a args) mapOfSubmit(op *journalv1.Submit) {
 	if n := a.numOf("records", 0); n > 0 {
 		op.Spec.Space = mapSpace(n, op.GetSize(), a.flag("skip"))
 	}
+	if most := a.numOf("grow", 0); most > 0 {
+		op.Spec.Space = mapSpace(1, 1, false)
+		op.Spec.Space.GetMap().Grow = &volleyv1.Grow{MaxRecords: most}
+	}
 	op.ReusedRecords = a.numOf("reused", 0)
 	if v, ok := a.get("seed"); ok {
 		task, done, _ := strings.Cut(v, ":")
@@ -64,10 +68,21 @@ func (a args) storeRows(s *script) *journalv1.StoreRows {
 	return op
 }
 
+// addRecords reads JOB [RECORD…] [size=N] [reruns=N] [read=VERSION]. The defaults are those of the job.
+func (a args) addRecords(s *script) *journalv1.AddRecords {
+	j := s.st.Job(a.num(0))
+	return &journalv1.AddRecords{
+		Job: j.ID, Records: a.pos[1:], Size: a.numOf("size", j.Size), Reruns: a.numOf("reruns", j.Growth().Reruns), ReadVersion: a.numOf("read", j.Growth().RowsVersion),
+	}
+}
+
 func (s *script) records(id uint64) {
 	j := s.st.Job(id)
 	c := j.Proto().GetRecords()
 	fmt.Fprintf(&s.out, "records of job %d: total=%d reused=%d done=%d failed=%d", id, c.GetTotal(), c.GetReused(), c.GetDone(), c.GetFailed())
+	if added := j.AddedRecords(); len(added) > 0 {
+		fmt.Fprintf(&s.out, "; added: %s", added)
+	}
 	for i := range j.PartlyDone() {
 		fmt.Fprintf(&s.out, "; done of %d: %s", i, runs(sharding.NewSet(j.DoneRecords(i)...).AppendPacked(nil)))
 	}

@@ -89,6 +89,11 @@ func (f *Frozen) Write(w io.Writer) error {
 				return err
 			}
 		}
+		for part := range slices.Chunk(j.AddedRecords(), addedPerFrame) {
+			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_AddedRecords{AddedRecords: &journalv1.SnapshotAddedRecords{Records: part}}}); err != nil {
+				return err
+			}
+		}
 		for part := range slices.Chunk(j.HeldRows(), rowsPerFrame) {
 			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_HeldRows{HeldRows: part}}); err != nil {
 				return err
@@ -193,6 +198,8 @@ func Read(r io.Reader) (*State, error) {
 			job, err = s.lifecycle.restore(m.Job)
 		case *journalv1.SnapshotFrame_Chunk:
 			err = readChunk(job, m.Chunk)
+		case *journalv1.SnapshotFrame_AddedRecords:
+			err = readAddedRecords(job, m.AddedRecords)
 		case *journalv1.SnapshotFrame_HeldRows:
 			err = readHeldRows(job, m.HeldRows)
 		case *journalv1.SnapshotFrame_Lease:

@@ -278,6 +278,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.leaseUses(op.LeaseUses)
 	case *journalv1.Entry_StoreOutputs:
 		return s.results.storeOutputs(op.StoreOutputs)
+	case *journalv1.Entry_AddRecords:
+		return s.lifecycle.addRecords(op.AddRecords)
 	case *journalv1.Entry_StoreRows:
 		return s.results.storeRows(op.StoreRows)
 	case *journalv1.Entry_Access:
@@ -378,6 +380,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	g := &volleyv1.Grant{
 		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
 		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set), Slot: l.slotID(), Pool: l.grantedPool(),
+		AddedRecords: j.grantedAddedRecords(set),
 	}
 	l.nameDevices(w, g)
 	s.step.emit(GrantEffect{Worker: w.Num, Grant: g})

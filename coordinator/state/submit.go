@@ -39,6 +39,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 		if dep == nil {
 			return fmt.Errorf("dependsOn[%d]: job %d: %w", i, d.GetJob(), ErrNotFound)
 		}
+		if dep.Spec.GetSpace().GetMap().GetGrow() != nil && (d.Index != nil || d.GetType() == nToN) {
+			return fmt.Errorf("dependsOn[%d]: %w: job %d has map.grow, and numbers its tasks as it finds them: wait for it as a whole", i, ErrInvalid, dep.ID)
+		}
 		if d.Index != nil && d.GetIndex() >= dep.Size {
 			return fmt.Errorf("dependsOn[%d]: %w: job %d has %d tasks, there is no index %d", i, ErrInvalid, dep.ID, dep.Size, d.GetIndex())
 		}
@@ -76,7 +79,8 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 		}
 		end = r.GetFirst() + r.GetCount()
 	}
-	return nil
+	_, err := inheritedRecords(jobs, op)
+	return err
 }
 
 // checkMultiNodeSubmit is the part of checkSubmit about multi-node jobs and jobs that depend on

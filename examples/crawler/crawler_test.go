@@ -7,9 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -49,47 +46,24 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestFetch(t *testing.T) {
-	dir := t.TempDir()
-	t.Chdir(dir) // results.json is written there
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == "/bad" {
-			http.Error(w, "no such item", http.StatusNotFound)
-			return
-		}
-		_, _ = w.Write([]byte("{\n\"path\": \"" + req.URL.Path + "\"}"))
-	}))
+	t.Parallel()
+	mux := http.NewServeMux()
+	mux.Handle("GET /items/{id}", newAPI(10))
+	s := httptest.NewServer(mux)
 	defer s.Close()
-	file := filepath.Join(dir, "records")
-	for _, tt := range []struct{ records, want, err string }{
-		{"/a\n\n/b\n/c", `{"path":"/a"} {"path":"/b"} {"path":"/c"}`, ""},
-		{"", "", ""},
-		{"/bad\n" + strings.Repeat("/a\n", 1000), "", "/bad: 404 Not Found: no such item"},
-	} {
-		if err := os.WriteFile(file, []byte(tt.records), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var out bytes.Buffer
-		err := fetch(t.Context(), s.URL, file, &out)
-		if tt.err != "" {
-			if err == nil || err.Error() != tt.err {
-				t.Errorf("error %v, want %s", err, tt.err)
-			}
-			continue
-		}
-		lines := strings.Fields(out.String())
-		slices.Sort(lines)
-		if got := strings.Join(lines, " "); err != nil || got != tt.want {
-			t.Errorf("%v %s, want %s", err, got, tt.want)
-		}
-	}
-	if b, err := os.ReadFile("results.json"); err != nil || string(b) != "{\"items\": 0}\n" {
-		t.Errorf("results.json: %s %v", b, err)
+	var out bytes.Buffer
+	err := fetch(t.Context(), s.URL, strings.NewReader(`{"url":"/items/5001"}`+"\n"+`{"url":"/items/2500"}`), &out)
+	const want = `{"name":"","cents":0,"add":null,"error":"404 Not Found: no such item"}
+{"name":"Item 2500","cents":3499,"add":[{"url":"/items/1250"},{"url":"/items/5000"}]}
+`
+	if err != nil || out.String() != want {
+		t.Errorf("%v\n%swant\n%s", err, &out, want)
 	}
 }
 
 func TestUsage(t *testing.T) {
 	t.Parallel()
-	for _, args := range [][]string{nil, {"crawl"}, {"fetch"}, {"fetch", "a", "b"}, {"serve", "-rate", "0"}} {
+	for _, args := range [][]string{nil, {"crawl"}, {"fetch", "a", "b"}, {"serve", "-rate", "0"}} {
 		if err := run(t.Context(), args, t.Output(), t.Output()); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", args, err)
 		}

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Command crawler reads a catalogue of 5,000 items from an API that allows 300 requests a second. It is
-// the example of tasks that share a limit.
+// the example of a map that grows, and of tasks that share a limit.
 //
-// `crawler fetch FILE` is one task: it asks for the items that are in the file, a few at a time, and
-// prints each answer as a line of JSON. It has no rate limiting of its own: it sends requests to its
+// `crawler fetch` is a warm program: it asks for the item of each record on its standard input, and
+// prints a row with its links. It has no rate limiting of its own: it sends requests to its
 // worker's proxy, which forwards each when the limit permits.
 //
 // `crawler serve` is the API. It rejects requests above its rate in any sliding second, and prints at

@@ -16,12 +16,10 @@ import (
 // baseURL names the variable in which Volley passes the proxy URL of the limit "catalogue".
 const baseURL = "VOLLEY_LIMIT_URL_CATALOGUE"
 
-var errUsage = errors.New("usage: crawler fetch FILE, or crawler serve [-listen ADDRESS] [-rate N]")
+var errUsage = errors.New("usage: crawler fetch, or crawler serve [-listen ADDRESS] [-rate N]")
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	stop()
+	err := run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)
 	switch {
 	case err == nil || errors.Is(err, flag.ErrHelp):
 		return
@@ -49,19 +47,21 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		if flags.NArg() > 0 || *rate < 1 {
 			return errUsage
 		}
+		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer stop()
 		return serve(ctx, *listen, *rate, stdout)
 	case "fetch":
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
-		if flags.NArg() != 1 {
+		if flags.NArg() > 0 {
 			return errUsage
 		}
 		base := os.Getenv(baseURL)
 		if base == "" {
 			return fmt.Errorf("%s is not set: run this by `volley run crawl.yaml`", baseURL)
 		}
-		return fetch(ctx, base, flags.Arg(0), stdout)
+		return fetch(ctx, base, os.Stdin, stdout)
 	}
 	return errUsage
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/json"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,27 @@ import (
 	"sync"
 	"time"
 )
+
+// items is the size of the catalogue.
+const items = 5000
+
+// item is a page of the catalogue.
+type item struct {
+	Name    string   `json:"name"`
+	Cents   int      `json:"cents"`
+	Related []string `json:"related"`
+}
+
+// newItem returns an item whose links lead on to all others, and back.
+func newItem(id int) item {
+	it := item{Name: "Item " + strconv.Itoa(id), Cents: 99 + id*37%9900}
+	for _, other := range []int{id / 2, 2 * id, 2*id + 1} {
+		if 1 <= other && other <= items {
+			it.Related = append(it.Related, "/items/"+strconv.Itoa(other))
+		}
+	}
+	return it
+}
 
 // api is a catalogue that serves a fixed number of requests in any sliding second.
 type api struct {
@@ -52,12 +74,12 @@ func (a *api) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	id, err := strconv.Atoi(req.PathValue("id"))
-	if err != nil || id < 1 {
+	if err != nil || id < 1 || id > items {
 		http.Error(w, "no such item", http.StatusNotFound)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, `{"id": %d, "name": "Item %d", "cents": %d}`, id, id, 99+id*37%9900)
+	_ = json.NewEncoder(w).Encode(newItem(id)) // the caller has gone
 }
 
 // report summarizes the requests served and refused.

@@ -22,7 +22,8 @@ import (
 // late is sent again, and no task sees it.
 func TestCrawler(t *testing.T) {
 	t.Parallel()
-	const file, items = "examples/crawler/crawl.yaml", 5000
+	const file = "examples/crawler/crawl.yaml"
+	items := sized(600, 5000)
 	e := newExample(t, "crawler", "crawler")
 	address := porttest.Addr(t)
 	api := exec.CommandContext(t.Context(), filepath.Join(e.dir, "crawler"), "serve", "-listen", address)
@@ -40,20 +41,21 @@ func TestCrawler(t *testing.T) {
 	}
 
 	e.volley(0, "limit", "create", "catalogue", "--rate", "300/1s")
-	out := strings.TrimSpace(e.volley(0, "run", path.Base(file), "--set", "env.VOLLEY_UPSTREAM_CATALOGUE=http://"+address, "-o", "json"))
+	out := strings.TrimSpace(e.volley(0, "run", path.Base(file), "--set", "env.VOLLEY_UPSTREAM_CATALOGUE=http://"+address,
+		"--set", fmt.Sprint("map.grow.maxRecords=", items), "-o", "json"))
 	var got counts
 	if err := json.Unmarshal([]byte(out[strings.LastIndexByte(out, '\n')+1:]), &got); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	e.want(file, got, counts{State: "SUCCEEDED", Total: 20, Succeeded: 20})
+	e.want(file, got, counts{State: "SUCCEEDED", Total: items, Succeeded: items})
 
-	seen := make(map[int]bool)
-	for line := range strings.Lines(e.volley(0, "logs", "crawl", "--all", "--stdout", "--no-prefix")) {
-		var item struct{ ID int }
-		if err := json.Unmarshal([]byte(line), &item); err != nil || item.ID < 1 || item.ID > items || seen[item.ID] {
+	seen := make(map[string]bool)
+	for line := range strings.Lines(e.volley(0, "results", "crawl", "--data-only", "-o", "jsonl")) {
+		var item struct{ URL, Name string }
+		if err := json.Unmarshal([]byte(line), &item); err != nil || item.Name != "Item "+path.Base(item.URL) || seen[item.URL] {
 			t.Fatalf("%q: %v, or not one of the items, or again", line, err)
 		}
-		seen[item.ID] = true
+		seen[item.URL] = true
 	}
 	if len(seen) != items {
 		t.Errorf("%d items, want %d", len(seen), items)

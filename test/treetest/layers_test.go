@@ -158,6 +158,14 @@ var layers = []layer{
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
 	},
 	{
+		folder: "coordinator/internal/grower",
+		allow: []string{
+			"proto", "internal", "internal/data/dataset", "coordinator/state",
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
+		},
+		reason: "it reads the rows of running jobs, and serves no call",
+	},
+	{
 		folder: "coordinator/internal/planner",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/data/dataset", "coordinator/blob", "coordinator/state",
@@ -171,7 +179,7 @@ var layers = []layer{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing",
+			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing", "coordinator/internal/grower",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},

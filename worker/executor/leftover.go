@@ -41,6 +41,7 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			reader := set.NewReader(ctx)
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
+			reader.SetAdded(task.Index, task.AddedRecord)
 			if set.IsRemote() {
 				pathOf := fetched.EarlierPaths(task.Job)
 				reader.SetLocalPath(func(record uint64) string {

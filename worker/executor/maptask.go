@@ -137,8 +137,8 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 	if log := s.p.recordLogs.newestOf(x); log != nil {
 		var found *records.Recovered
 		if found, err = records.Recover(log.path, t.ReportRecords); err == nil {
-			m.tracker, m.collector = found.Tracker, found.Collector(m.source())
-			s.outputs.followRecords(m.tracker)
+			m.setTracker(found.Tracker)
+			m.collector = found.Collector(m.source())
 		}
 	} else {
 		err = m.newTracker()
@@ -146,7 +146,8 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 	if err == nil {
 		defer m.close(r)
 	}
-	if err == nil && m.collector == nil && m.tracker.Len() == 1 && !m.spec.GetServe() { // such a process is not written ahead
+	isAdded := t.Index >= m.spec.GetData().GetTasks()
+	if err == nil && m.collector == nil && m.tracker.Len() == 1 && !m.spec.GetServe() && !isAdded { // such a process is not written ahead
 		c := execution{task: t, index: t.Index, dir: x.dir, ownDir: x.ownDir}
 		m.offsets, c.resultsPath = []sharding.Run{{Count: 1}}, c.resultsPathFor()
 		m.collector = records.NewCollector(m.tracker, m.describeProcess(&c, x.Seq), m.source())
@@ -195,15 +196,27 @@ func (m *mapTask) newTracker() error {
 		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
 		Retried: t.Attempt > 1, Fused: t.Count > 1, HasOutputs: prep.outputs != nil && prep.outputs.OfRecords,
 	}
+	if m.spec.GetGrow() != nil {
+		task.GrowColumns, task.AddedRecord = m.spec.GetData().GetColumns(), t.AddedRecord
+	}
 	if prep.FetchesObjects() {
 		task.FetchDir = fetchDirName
 	}
 	if task.Whole = !prep.tracksRecords && !task.Fused && !m.spec.GetServe() && records.Count(runs) > 1; task.Whole {
 		task.Done = nil
 	}
-	m.tracker = records.NewTracker(task, m.slot.p.recordLogs.newPath(t), t.ReportRecords)
-	m.slot.outputs.followRecords(m.tracker)
+	m.setTracker(records.NewTracker(task, m.slot.p.recordLogs.newPath(t), t.ReportRecords))
 	return nil
+}
+
+// setTracker also gives the slot's readers the task's record, if that is not in the data set.
+func (m *mapTask) setTracker(tracker *records.Tracker) {
+	m.tracker = tracker
+	if task := tracker.Task(); task.AddedRecord != "" {
+		m.reader.SetAdded(task.Index, task.AddedRecord)
+		m.slot.matchingReader().SetAdded(task.Index, task.AddedRecord)
+	}
+	m.slot.outputs.followRecords(tracker)
 }
 
 // close reports the last answers. The write-ahead file stays until they are in the spool.

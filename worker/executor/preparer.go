@@ -136,6 +136,9 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if prep.data.Set, err = dataset.Open(ctx, j.Spec, stagedBlobs{p.stage}); err != nil {
 		return err
 	}
+	if grow := j.Spec.GetSpace().GetMap().GetGrow(); grow != nil {
+		prep.data.Set = prep.data.GrownTo(grow.GetMaxRecords())
+	}
 	_, prep.data.files = prep.data.File(0)
 	if prep.data.job = j; prep.data.IsRemote() {
 		if prep.data.objects, err = p.fetched.NewJob(j.Number, objectSource(j, prep.data.Set, p.cfg.Name, p.cfg.Logger)); err != nil {

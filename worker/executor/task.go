@@ -50,6 +50,8 @@ type Task struct {
 	// DoneRecords are the offsets of the records of a map that earlier attempts or jobs have done, ascending.
 	// For a fused task they count from Index.
 	DoneRecords []sharding.Run
+	// AddedRecord is its record, a JSON object, if a row has added that to the map.
+	AddedRecord string
 	// Records takes what ReportRecords is given; nil: nothing does.
 	Records RecordSink
 	// Permit is held while a task of a job with limits runs. PermitDenied says why there will be none.

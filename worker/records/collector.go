@@ -98,10 +98,10 @@ type Collector struct {
 }
 
 // NewCollector returns the collector of a process that is about to start. It uses source until End or
-// Abandon. A task with one record costs no system call until it has a row.
+// Abandon. A task with one record of the data set costs no system call until it has a row.
 func NewCollector(t *Tracker, p Process, source Source) *Collector {
 	c := resumeCollector(t, p, source)
-	if t.Len() > 1 || p.Before != (Stamp{}) {
+	if t.Len() > 1 || p.Before != (Stamp{}) || t.task.AddedRecord != "" {
 		c.writeProcessFrame()
 	}
 	return c

@@ -57,6 +57,10 @@ type Task struct {
 	// FetchDir is the name of the directory with temporary copies of its records; empty: there are none. A
 	// row's "path" there only says which record is meant, and is left out.
 	FetchDir string `json:",omitempty"`
+	// GrowColumns are the fields that added records may have; nil: rows add none. AddedRecord is the task's own
+	// record if a row has added it, so that DataSet lacks it.
+	GrowColumns []string `json:",omitempty"`
+	AddedRecord string `json:",omitempty"`
 	// HasOutputs: a record is done only when its outputs are saved, see Tracker.SetSaveOutputs.
 	HasOutputs bool `json:",omitempty"`
 }
@@ -164,6 +168,12 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 		o.split(row)
 		if path := o.find("path"); path != nil && bytes.Contains(path.value, []byte(dir)) {
 			row = o.appendWithout(nil, "path")
+		}
+	}
+	if columns := t.task.GrowColumns; columns != nil {
+		if _, err := rows.AddedRecords(row, columns); err != nil {
+			t.Fail(offset, "its row "+err.Error())
+			return
 		}
 	}
 	switch {

@@ -46,6 +46,9 @@ func Succeeded(j *volleyv1.Job) string {
 }
 
 func doneOf(j *volleyv1.Job, done uint64) string {
+	if r := j.GetRecords(); r.GetGrowing() {
+		return fmt.Sprintf("%s done of %s found so far", render.Count(done), render.Count(r.GetTotal()))
+	}
 	if CountsRecords(j) {
 		return fmt.Sprintf("%s of %s done", render.Count(done), render.Plural(j.GetRecords().GetTotal(), "record"))
 	}
@@ -70,6 +73,15 @@ func RecordsText(r Report) string {
 		text += fmt.Sprintf(", %s not done", render.Count(left))
 	}
 	return text
+}
+
+// GrowthText says why a map that grows has no more records, once it has done some. It is empty if none is left out.
+func GrowthText(j *volleyv1.Job) string {
+	r := j.GetRecords()
+	if r.GetReused()+r.GetDone() == 0 {
+		return ""
+	}
+	return render.Clean(r.GetGrowthNote())
 }
 
 // failedWord is what has become of the records that failed. While the job runs they may be tried again.

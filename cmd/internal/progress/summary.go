@@ -87,6 +87,9 @@ func Summary(w io.Writer, r Report) error {
 		}
 	}
 	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
+	if text := GrowthText(j); text != "" {
+		fmt.Fprintf(&b, "  %s\n", r.Style.Yellow(text))
+	}
 	if text := Nodes(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
@@ -460,7 +463,7 @@ func Noun(spec *volleyv1.JobSpec) string {
 	case *volleyv1.Space_Sweep:
 		return "point"
 	case *volleyv1.Space_Map:
-		if k.Map.GetServe() {
+		if k.Map.GetServe() && k.Map.GetGrow() == nil {
 			return "shard"
 		}
 		if k.Map.GetShard().GetBy() != nil {

@@ -88,7 +88,7 @@ func (p *Plain) Update(s State, now time.Time) {
 	}
 	since := now.Sub(p.last)
 	// Tenths of a fast job come faster than anybody reads.
-	if done >= size || done == p.shown && since < time.Minute || (tenth == p.tenth || since < time.Second) && since < 10*time.Second {
+	if done >= size && !s.Job.GetRecords().GetGrowing() || done == p.shown && since < time.Minute || (tenth == p.tenth || since < time.Second) && since < 10*time.Second {
 		return
 	}
 	p.printCounts(s, now, tenth, done)
@@ -218,7 +218,7 @@ func statusLine(s State, m *Meter) []segment {
 	if r := m.Rate(); r > 0 {
 		line = append(line, segment{text: "  " + rateText(r)})
 	}
-	if left := m.Left(total - min(finished(c), total)); left > 0 && s.Wait == nil {
+	if left := m.Left(total - min(finished(c), total)); left > 0 && s.Wait == nil && !s.Job.GetRecords().GetGrowing() {
 		line = append(line, segment{text: "  about " + render.Duration(left.Round(time.Second)) + " left"})
 	}
 	return line

@@ -106,10 +106,14 @@ func (l *recordLister) list(stream grpc.ServerStreamingServer[volleyv1.ListResul
 // readStates reads what has become of the records, and returns those that may
 // be in the requested states.
 func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *sharding.Bitmap, err error) {
-	j, layout := &Progress{ID: l.job, Spec: l.points.Spec}, l.points.Set.Layout()
-	if err := ViewEarlierJob(ctx, l.engine, l.job, func(job *state.Job) { j.Size, j.Blocks = job.Size, job.Blocks() }); err != nil {
+	j := &Progress{ID: l.job, Spec: l.points.Spec}
+	if err := ViewEarlierJob(ctx, l.engine, l.job, func(job *state.Job) {
+		j.Size, j.Blocks = job.Size, job.Blocks()
+		l.points.SetAdded(job.AddedRecords())
+	}); err != nil {
 		return nil, err
 	}
+	layout := l.points.Set.Layout()
 	if l.states, err = ReadRecordStates(ctx, l.engine, j, layout, false); err != nil {
 		return nil, err
 	}

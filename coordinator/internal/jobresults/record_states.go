@@ -54,6 +54,9 @@ func CheckRowsStored(ctx context.Context, blobs dataset.Blobs, earlier []*volley
 func ReadRecordStates(ctx context.Context, eng request.Engine, j *Progress, layout *sharding.Layout, withFailedTasks bool) (*RecordStates, error) {
 	s := &RecordStates{Done: sharding.NewBitmap(layout.Records()), Failed: sharding.NewBitmap(layout.Records())}
 	add := func(to *sharding.Bitmap, task uint64, offsets []sharding.Run) {
+		if task >= layout.Tasks() {
+			return // the map has grown meanwhile
+		}
 		all := layout.Positions(task, 1)
 		for _, r := range offsets {
 			if r.First < all.Count { // the state does not know the sizes of shards
@@ -100,11 +103,13 @@ func ViewEarlierJob(ctx context.Context, eng request.Engine, id uint64, f func(*
 	return gone
 }
 
-// RecordsOfTasks returns all records of some tasks.
+// RecordsOfTasks returns all records of some tasks. It skips those by which the map has outgrown the layout.
 func RecordsOfTasks(layout *sharding.Layout, tasks *sharding.Set) *sharding.Bitmap {
 	records := sharding.NewBitmap(layout.Records())
 	for r := range tasks.Ranges() {
-		addPositions(records, layout, layout.Positions(r.First, r.Count))
+		if r.First < layout.Tasks() {
+			addPositions(records, layout, layout.Positions(r.First, min(r.Count, layout.Tasks()-r.First)))
+		}
 	}
 	return records
 }

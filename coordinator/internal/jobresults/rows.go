@@ -78,6 +78,20 @@ func EachEarlierRow(ctx context.Context, blobs dataset.Blobs, e *volleyv1.Earlie
 	return nil
 }
 
+// EachReusedRow is EachEarlierRow for all that a job with so many records has from earlier ones.
+func EachReusedRow(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.EarlierRows, records uint64, f func(rows.Entry) error) error {
+	for _, e := range earlier {
+		numbers, err := ReadRenumbering(ctx, blobs, e, records)
+		if err != nil {
+			return err
+		}
+		if err := EachEarlierRow(ctx, blobs, e, numbers, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // EachRow calls f with all entries of the chunks. An entry is valid during the
 // call.
 func EachRow(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func(rows.Entry) error) error {

@@ -22,6 +22,9 @@ const maxMapRecords = 1 << 28
 func checkMap(spec *volleyv1.JobSpec) error {
 	m, d := spec.GetSpace().GetMap(), points.DataOf(spec)
 	if d == nil {
+		if m.GetGrow() != nil && spec.GetDeferred() == nil {
+			return request.Invalid("map.grow needs map.data, and this map has a manifest")
+		}
 		if m.GetServe() || m.GetServeLines() || m.GetOnError() != 0 || m.GetDelimiter() != "" || m.GetEncoding() != "" {
 			return request.Invalid("map.serve, map.onError, map.delimiter and map.encoding need map.data, and this map has a manifest")
 		}
@@ -98,6 +101,12 @@ func OpenAndCheckDataSet(ctx context.Context, p *points.Points, blobs dataset.Bl
 	}
 	if p.Set != nil && !p.Set.Layout().InOrder() {
 		return request.Invalid("map.data.layout: the tasks must have the records in their order")
+	}
+	if p.Set == nil {
+		return nil
+	}
+	if err := dataset.CheckGrow(p.Spec, p.Records); err != nil {
+		return request.Invalid("%v", err)
 	}
 	return nil
 }

@@ -16,4 +16,5 @@
 // jobs, taskFormer forms its tasks from theirs and from what is left, and rowCarrier makes it refer to
 // their rows, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan
 // of a preview is kept for the submit that follows, unless something that it depends on has changed.
+// A map with Map.grow is planned by growthPlanner, which follows the links in earlier rows.
 package planner

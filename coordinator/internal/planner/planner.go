@@ -163,6 +163,9 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 
 // planMap plans a map with Map.data.
 func (pl *Planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	if grows(now.Spec) {
+		return planGrowingMap(ctx, pl, out, now, jobs)
+	}
 	out.response.Reasons = append(out.response.Reasons, adoptManifests(ctx, now, jobs)...)
 	if now.byRecord {
 		return pl.maps.planRecords(ctx, out, now, jobs, pl.MaxTaskGroups)
@@ -228,6 +231,9 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		var facts []*reuse.Job
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
+			if grows(j.Spec) != grows(now.Spec) {
+				continue // their rows mean different things
+			}
 			e := &earlierJob{
 				Progress: jobresults.Progress{
 					ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.State() == succeeded,

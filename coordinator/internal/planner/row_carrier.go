@@ -145,13 +145,14 @@ func reuseRecords(ctx context.Context, outputs *jobresults.OutputStore, op *jour
 	}
 	data := points.DataOf(op.GetSpec())
 	op.DoneRecords, op.ReusedRecords = r.seeds, r.done
+	op.Size, op.AddedRecords = max(op.GetSize(), r.grownTo), r.added
 	if r.layout != nil {
 		data.Tasks, op.Size = r.layout.Tasks(), r.layout.Tasks()
 		if data.Layout, err = outputs.WriteBlob(ctx, r.layout.EncodeTo); err != nil {
 			return err
 		}
 	}
-	carrier := &rowCarrier{outputs: outputs, records: data.GetRecords()}
+	carrier := &rowCarrier{outputs: outputs, records: max(data.GetRecords(), r.grownTo)}
 	for _, source := range r.rows {
 		if err := carrier.addSource(ctx, source, op.GetKeptDone() && len(r.seeds) > 0); err != nil {
 			return err

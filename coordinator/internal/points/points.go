@@ -69,6 +69,16 @@ func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) 
 	return nil
 }
 
+// SetAdded extends the open data set by all records that rows have added to the map so far. It takes constant time.
+func (p *Points) SetAdded(records []string) {
+	if p.Records == nil || len(records) == 0 {
+		return
+	}
+	seeds := DataOf(p.Spec).GetRecords()
+	p.Set = p.Set.GrownTo(seeds + uint64(len(records)))
+	p.Records.SetAdded(seeds, records...)
+}
+
 // digestSize is the length of one element of Map.shard_digests.
 const digestSize = 8
 
@@ -161,6 +171,9 @@ func (p *Points) Size() uint64 {
 	case *volleyv1.Space_Sweep:
 		return p.space.Len()
 	case *volleyv1.Space_Map:
+		if p.Set != nil && kind.Map.GetGrow() != nil {
+			return p.Set.Records()
+		}
 		if d := kind.Map.GetData(); d != nil {
 			return d.GetTasks()
 		}

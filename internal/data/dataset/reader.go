@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/internal/data/rows"
 )
 
 // Reader reads the records of a Set by their numbers. Successive records are the cheapest. It belongs to
@@ -23,6 +24,9 @@ type Reader struct {
 	cursor    tableCursor
 	localPath func(record uint64) string
 	unchecked bool
+	// added has the records from firstAdded on, as JSON objects.
+	firstAdded uint64
+	added []string
 	// Scratch.
 	fields []table.Field
 	line   []byte
@@ -39,9 +43,32 @@ func (r *Reader) SetLocalPath(localPath func(record uint64) string) { r.localPat
 // listing results, where only their names matter.
 func (r *Reader) SkipFileChecks() { r.unchecked = true }
 
+// SetAdded makes successive records readable that rows have added to the map, in place of those of the last call.
+func (r *Reader) SetAdded(first uint64, records ...string) { r.firstAdded, r.added = first, records }
+
+// addedRecord returns a record of SetAdded; empty: it is none of them.
+func (r *Reader) addedRecord(record uint64) string {
+	if record < r.firstAdded || record-r.firstAdded >= uint64(len(r.added)) {
+		return ""
+	}
+	return r.added[record-r.firstAdded]
+}
+
+// Identities returns those of the records of a map with Map.grow: of its table, and of all added ones.
+func (r *Reader) Identities() (_ []rows.Identity, err error) {
+	list := make([]rows.Identity, r.set.data.GetRecords()+uint64(len(r.added)))
+	for record := range list {
+		if r.line, err = r.AppendJSON(r.line[:0], uint64(record)); err != nil {
+			return nil, err
+		}
+		list[record] = rows.IdentityOf(string(r.line))
+	}
+	return list, nil
+}
+
 func (r *Reader) checkRange(record uint64) error {
-	if record >= r.set.Records() {
-		return fmt.Errorf("record %d: the data set has %d", record, r.set.Records())
+	if record >= r.set.data.GetRecords() && r.addedRecord(record) == "" {
+		return fmt.Errorf("record %d: the data set has %d", record, r.set.data.GetRecords())
 	}
 	return nil
 }
@@ -118,7 +145,11 @@ func (r *Reader) pointWithOwnNames(record uint64) (sharding.Point, error) {
 	return names.Point(values), nil
 }
 
-func (r *Reader) readFields(record uint64) error {
+func (r *Reader) readFields(record uint64) (err error) {
+	if added := r.addedRecord(record); added != "" {
+		r.fields, err = table.Dialect{Format: table.JSONLines}.Fields(r.fields[:0], []byte(added))
+		return err
+	}
 	raw, err := r.cursor.read(record)
 	if err != nil {
 		return err
@@ -132,6 +163,9 @@ func (r *Reader) readFields(record uint64) error {
 
 // AppendJSON appends a record as a JSON object on one line, with the names of the header as keys.
 func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
+	if added := r.addedRecord(record); added != "" {
+		return append(dst, added...), nil
+	}
 	if err := r.checkRange(record); err != nil {
 		return dst, err
 	}
@@ -180,7 +214,7 @@ func (r *Reader) membersFor(raw []byte) []byte {
 }
 
 // WriteRecords writes records as a file of the data set's format, in UTF-8 with "\n" and uncompressed:
-// lines, CSV or TSV with the header if they have one, JSON lines (also for JSON lists and Parquet), or the paths of files.
+// lines, CSV or TSV with the header if they have one, JSON lines (also for JSON lists, Parquet and maps that grow), or the paths of files.
 func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
 	out := bufio.NewWriterSize(w, 32<<10)
 	writeLine := func(line []byte) error {
@@ -188,7 +222,7 @@ func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
 		return out.WriteByte('\n')
 	}
 	var err error
-	if d := r.set.index.dialects; !r.set.isFiles() && d[0].Header() != nil {
+	if d := r.set.index.dialects; !r.set.isFiles() && !r.set.grows && d[0].Header() != nil {
 		err = writeLine(r.headerLine())
 	}
 	for _, run := range records {
@@ -221,6 +255,9 @@ func (r *Reader) headerLine() []byte {
 
 // lineOf returns a record as WriteRecords writes it.
 func (r *Reader) lineOf(record uint64) ([]byte, error) {
+	if r.set.grows {
+		return r.AppendJSON(nil, record)
+	}
 	if err := r.checkRange(record); err != nil {
 		return nil, err
 	}
@@ -260,7 +297,9 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 func (r *Reader) Describe(record uint64) string {
 	s := r.set
 	switch {
-	case record >= s.Records():
+	case r.addedRecord(record) != "":
+		return fmt.Sprintf("%.200s", r.addedRecord(record))
+	case record >= s.data.GetRecords():
 		return fmt.Sprintf("record %d", record)
 	case s.isFiles():
 		return s.at.label(s.index.files.at(int(record)))

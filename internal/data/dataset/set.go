@@ -30,6 +30,8 @@ type Set struct {
 	columnOf map[string]int
 	// globRoot is empty unless the records have relativeColumns.
 	globRoot string
+	// grows: the map has Map.grow.
+	grows bool
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -43,7 +45,7 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{data: data, blobs: blobs, columnOf: map[string]int{}}
+	s := &Set{data: data, blobs: blobs, columnOf: map[string]int{}, grows: spec.GetSpace().GetMap().GetGrow() != nil}
 	if s.index, err = parseIndex(b, len(data.GetCopies())); err != nil {
 		return nil, err
 	}
@@ -117,7 +119,14 @@ func (s *Set) MissingPartition() string {
 func (s *Set) Layout() *sharding.Layout { return s.layout }
 
 // Records is the number of records.
-func (s *Set) Records() uint64 { return s.data.GetRecords() }
+func (s *Set) Records() uint64 { return s.layout.Records() }
+
+// GrownTo returns the set of a map with Map.grow that has so many records. See Reader.SetAdded for their fields.
+func (s *Set) GrownTo(records uint64) *Set {
+	grown := *s
+	grown.layout = sharding.OneRecordEach(records)
+	return &grown
+}
 
 // IsRemote reports whether the records are objects in S3, which tasks need as local files.
 func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" }
@@ -131,6 +140,7 @@ func (s *Set) NewReader(ctx context.Context) *Reader {
 // RecordsName is the name for a file that Reader.WriteRecords writes.
 func (s *Set) RecordsName() string {
 	switch {
+	case s.grows:
 	case s.isFiles() || s.index.dialects[0].Format == table.Lines:
 		return "records.txt"
 	case isDelimited(s.index.dialects[0].Format):

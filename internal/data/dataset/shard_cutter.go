@@ -18,7 +18,7 @@ const (
 
 // HasShards reports whether the tasks of a map follow a layout. If not, task i is record i.
 func HasShards(m *volleyv1.Map) bool {
-	return m.GetServe() || m.GetShard().GetRows() > 1 || m.GetShard().GetBytes() > 0
+	return m.GetServe() && m.GetGrow() == nil || m.GetShard().GetRows() > 1 || m.GetShard().GetBytes() > 0
 }
 
 // ShardCutter gives records to tasks, and ends a task when it has the rows or bytes that the map asks for.

@@ -145,6 +145,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	addSlurmVariables(l.report, spec, root, base, inputs)
 	spec.HasFormats = sharding.HasFormats(spec)
+	checkGrow(ctx, l.report, spec, l.data, root)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}

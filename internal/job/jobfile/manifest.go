@@ -28,6 +28,8 @@ func ToManifest(ctx context.Context, l *Loaded) error {
 		old.Format = volleyv1.MapFormat_MAP_FORMAT_CSV
 	}
 	switch {
+	case m.GetGrow() != nil:
+		return errors.New("that version has no grow")
 	case m.GetServe(), m.GetOnError() != 0, m.GetDelimiter() != "", m.GetEncoding() != "":
 		return errors.New("that version has no serve, onError, delimiter or encoding")
 	case remote.IsURL(m.GetOver()), old.Format > volleyv1.MapFormat_MAP_FORMAT_FILES, table.DetectFormat(m.GetOver()) == table.Workbook:

@@ -9,6 +9,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/internal/data/dataset"
 )
 
 var mapFields = []field[*volleyv1.Map]{
@@ -115,6 +116,33 @@ var mapFields = []field[*volleyv1.Map]{
 		doc: "What a record that fails does to its job; the other records are done either way. skip: it is skipped after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
 			m.OnError, _ = oneOf(d, n, path, false, []string{"fail", "skip"}, []volleyv1.OnError{volleyv1.OnError_ON_ERROR_FAIL, volleyv1.OnError_ON_ERROR_SKIP})
+		},
+	},
+	{
+		key: "grow", typ: "mapping", example: "grow: {maxRecords: 10000}",
+		doc: "Rows may add records to the map, as in a crawl: `\"add\": [{\"url\": \"…\"}]`. Each different record runs once.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Grow = &volleyv1.Grow{}
+			if readFields(d, n, path, growFields, m.Grow) {
+				requireKeys(d, n, path, growFields, "maxRecords")
+			}
+		},
+	},
+}
+
+var growFields = []field[*volleyv1.Grow]{
+	{
+		key: "maxRecords", typ: "integer", def: "required", doc: "The most records, including those of `over`. At most 1,000,000.", example: "maxRecords: 10000",
+		read: func(d *decoder, n *node, path string, g *volleyv1.Grow) {
+			v, _ := d.integer(n, path, 1, dataset.MaxGrownRecords)
+			g.MaxRecords = uint64(v)
+		},
+	},
+	{
+		key: "maxDepth", typ: "integer", def: "no limit", doc: "The most steps from a record of `over` to an added one, by the shortest way.", example: "maxDepth: 3",
+		read: func(d *decoder, n *node, path string, g *volleyv1.Grow) {
+			v, _ := d.integer(n, path, 0, math.MaxInt32)
+			g.MaxDepth = new(uint32(v))
 		},
 	},
 }

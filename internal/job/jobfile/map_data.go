@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -90,5 +91,17 @@ func warnOfPartitions(r *report, set *dataset.Set, m *volleyv1.Map, root *node) 
 		r.warn(root.find("map.over").node.diag("map.over",
 			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100)),
 			"if tasks need it, write `partitions: true`; if not, `partitions: false`"))
+	}
+}
+
+// checkGrow reports what keeps a map from growing. data is nil if it was not read.
+func checkGrow(ctx context.Context, r *report, spec *volleyv1.JobSpec, data *mapData, root *node) {
+	if data == nil {
+		return
+	}
+	seeds := data.set.NewReader(ctx)
+	defer seeds.Close() //nolint:errcheck // only read
+	if err := dataset.CheckGrow(spec, seeds); err != nil {
+		r.errorf(root.get("map").entry("grow").key, "map.grow", "", "%v", err)
 	}
 }

@@ -45,6 +45,7 @@ func sections() []section {
 		{"sweep.params.NAME", "A list of values, one value, or a mapping with one of the forms log, float, int, range, repeat, values.", rowsOf(axisFields)},
 		{"map", "", rowsOf(mapFields)},
 		{"map.shard", "", rowsOf(shardFields)},
+		{"map.grow", "", rowsOf(growFields)},
 	}
 }
 

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/data/rows"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// growthPlanner makes the plan of one map with Map.grow. The job begins with its own records, and with all
+// done ones to which earlier rows lead from there within its bounds. Package grower adds the rest from these rows.
+type growthPlanner struct {
+	planner *Planner
+	now     *comparison
+	records map[rows.Identity]*linkedRecord
+	sources []*growthSource // the newest first
+	counts  *volleyv1.RecordPlan
+}
+
+// growthSource is an earlier job that has done some records.
+type growthSource struct {
+	rowSource
+	points    *points.Points
+	succeeded *sharding.Set
+}
+
+// linkedRecord is a record that a job has had, or that a row has added.
+type linkedRecord struct {
+	// source has done it as its record index, with a row that adds links; nil: it has to run.
+	source *growthSource
+	index  uint64
+	links  []*linkedRecord
+	// cause is the count of the plan that says why it has to run; nil: it is new.
+	cause *uint64
+	// outdated: the results of older jobs do not count.
+	outdated bool
+	reached  bool
+}
+
+func grows(spec *volleyv1.JobSpec) bool { return spec.GetSpace().GetMap().GetGrow() != nil }
+
+// planGrowingMap plans a map with Map.grow. jobs are the earlier ones, the newest first.
+func planGrowingMap(ctx context.Context, pl *Planner, out *plan, now *comparison, jobs []*earlierJob) error {
+	g := &growthPlanner{planner: pl, now: now, records: map[rows.Identity]*linkedRecord{}, counts: &volleyv1.RecordPlan{}}
+	defer func() {
+		for _, s := range g.sources {
+			s.points.Close()
+		}
+	}()
+	r, compared := out.response, uint64(0)
+	for _, j := range jobs {
+		compared += j.Size
+		if compared > maxEarlierPoints {
+			r.Reasons = append(r.Reasons, fmt.Sprintf("job %d and older ones were not compared: the jobs after it have too many records", j.ID))
+			break
+		}
+		if err := g.readJob(ctx, j); errors.Is(err, blob.ErrNotFound) {
+			r.Reasons = append(r.Reasons, fmt.Sprintf("job %d was not compared: the list of its records or some of its rows are lost", j.ID))
+		} else if err != nil {
+			return fmt.Errorf("compare the records with those of job %d: %w", j.ID, err)
+		}
+	}
+	seeds, err := now.Records.Identities()
+	if err != nil {
+		return err
+	}
+	first, later := g.followLinks(seeds)
+	c := g.counts
+	for _, record := range slices.Concat(first, later) {
+		c.Total++
+		if record.source != nil {
+			c.Reused++
+		} else {
+			*cmp.Or(record.cause, &c.NewRecords)++
+		}
+	}
+	r.Records, r.Total, r.Reused, r.NewPoints, r.Changed, r.Failed, r.InProgress = c, c.Total, c.Reused, c.NewRecords, c.Changed, c.Failed, c.InProgress
+	return g.reuseDone(out, first)
+}
+
+func (g *growthPlanner) recordOf(id rows.Identity) *linkedRecord {
+	if g.records[id] == nil {
+		g.records[id] = &linkedRecord{}
+	}
+	return g.records[id]
+}
+
+// readJob notes what has become of the records of a job, unless a newer one has done them.
+func (g *growthPlanner) readJob(ctx context.Context, j *earlierJob) error {
+	eng, blobs := g.planner.engine, g.planner.maps.blobs
+	if points.DataOf(j.Spec) == nil {
+		return nil // it has never read its records
+	}
+	p, err := g.planner.points.Get(j.ID, j.Spec)
+	if err != nil {
+		return err
+	}
+	s := &growthSource{rowSource: rowSource{job: j.ID, numbers: new(sharding.Renumbering)}, points: p}
+	g.sources = append(g.sources, s)
+	if err := p.OpenData(ctx, blobs); err != nil {
+		return err
+	}
+	if err := jobresults.ViewEarlierJob(ctx, eng, j.ID, func(job *state.Job) { p.SetAdded(job.AddedRecords()) }); err != nil {
+		return err
+	}
+	identities, err := p.Records.Identities()
+	if err != nil {
+		return err
+	}
+	states, err := jobresults.ReadRecordStates(ctx, eng, &j.Progress, p.Set.Layout(), false)
+	if err != nil {
+		return err
+	}
+	if err := jobresults.CheckRowsStored(ctx, blobs, states.Earlier, states.Chunks); err != nil {
+		return err
+	}
+	repeated, kept, err := newRecordMatcher(eng, blobs, g.now).untrustedRecords(ctx, j, &recordSource{layout: p.Set.Layout(), states: states})
+	if err != nil {
+		return err
+	}
+	s.records, s.earlier, s.chunks, s.succeeded = p.Set.Records(), states.Earlier, states.Chunks, j.Done
+	sameProgram := g.now.keepDone || j.program == g.now.program
+	overwrites := !sameProgram && g.now.sharesFilesWith(j) && g.now.writesSameFilesAs(j) // see Planner.dropOverwritten
+	taken := map[uint64]*linkedRecord{}
+	for i := range s.records {
+		switch r := g.recordOf(identities[i]); {
+		case r.source != nil || r.outdated:
+		case !sameProgram || repeated.Contains(i) || kept.Contains(i):
+			r.cause, r.outdated = cmp.Or(r.cause, &g.counts.Changed), overwrites && states.Done.Contains(i)
+		case states.Done.Contains(i):
+			r.source, r.index, taken[i] = s, i, r
+		case j.InProgress.Contains(i):
+			r.cause = &g.counts.InProgress
+		default:
+			r.cause, r.outdated = cmp.Or(r.cause, &g.counts.Failed), g.now.keepDone && states.Failed.Contains(i)
+		}
+	}
+	return g.readLinks(ctx, s, taken)
+}
+
+// readLinks reads the rows of some records of a source, by their indexes there.
+func (g *growthPlanner) readLinks(ctx context.Context, s *growthSource, records map[uint64]*linkedRecord) error {
+	if len(records) == 0 {
+		return nil
+	}
+	addLinks := func(e rows.Entry) error {
+		r := records[e.Record]
+		if r == nil || e.Failed {
+			return nil
+		}
+		added, err := rows.AddedRecords(filelist.Skip(e.Text), points.DataOf(g.now.Spec).GetColumns())
+		if err != nil { // the table has other columns now
+			r.source, r.links, r.cause = nil, nil, &g.counts.Changed
+		}
+		for _, fields := range added {
+			r.links = append(r.links, g.recordOf(rows.IdentityOf(fields)))
+		}
+		return nil
+	}
+	if err := jobresults.EachReusedRow(ctx, g.planner.maps.blobs, s.earlier, s.records, addLinks); err != nil {
+		return err
+	}
+	return jobresults.EachRow(ctx, g.planner.maps.blobs, s.chunks, addLinks)
+}
+
+// followLinks returns the records with which the job begins, and those that their rows will add. Where maxRecords
+// has no room for all, done ones come first.
+func (g *growthPlanner) followLinks(seeds []rows.Identity) (first, later []*linkedRecord) {
+	bounds := g.now.Spec.GetSpace().GetMap().GetGrow()
+	for _, id := range seeds {
+		r := g.recordOf(id)
+		r.reached, first = true, append(first, r)
+	}
+	for depth, visited := uint32(0), 0; visited < len(first) && (bounds.MaxDepth == nil || depth < bounds.GetMaxDepth()); depth++ {
+		level := first[visited:]
+		visited = len(first)
+		for _, from := range level {
+			for _, to := range from.links {
+				switch {
+				case to.reached:
+				case to.source != nil:
+					first = append(first, to)
+				default:
+					later = append(later, to)
+				}
+				to.reached = true
+			}
+		}
+	}
+	room := int(bounds.GetMaxRecords())
+	first = first[:min(len(first), room)]
+	// In their earlier order, they are reused in few runs.
+	slices.SortFunc(first[len(seeds):], func(a, b *linkedRecord) int {
+		return cmp.Or(cmp.Compare(b.source.job, a.source.job), cmp.Compare(a.index, b.index))
+	})
+	return first, later[:min(len(later), room-len(first))]
+}
+
+// reuseDone enters in the plan the tasks, rows and fields of those of the job's records that are done.
+func (g *growthPlanner) reuseDone(out *plan, records []*linkedRecord) error {
+	reused := &recordReuse{done: g.counts.GetReused(), grownTo: uint64(len(records))}
+	for n, r := range records {
+		i, s := uint64(n), r.source
+		if s == nil {
+			continue
+		}
+		s.numbers.Add(sharding.Move{From: r.index, To: i, Count: 1})
+		hasTask := s.succeeded.Contains(r.index)
+		if hasTask {
+			out.reuse = appendReuse(out.reuse, i, s.job, r.index)
+		} else {
+			reused.seeds = append(reused.seeds, &volleyv1.RecordReport{Index: i, Done: []uint64{0, 1}})
+		}
+		isAdded, wasAdded := i >= g.now.Size(), r.index >= points.DataOf(s.points.Spec).GetRecords()
+		if !isAdded || hasTask && wasAdded {
+			continue // the table or the state has its fields
+		}
+		fields, err := s.points.Records.AppendJSON(nil, r.index)
+		if err != nil {
+			return err
+		}
+		reused.added = append(reused.added, &volleyv1.AddedRecord{Index: i, Fields: string(fields)})
+	}
+	for _, s := range slices.Backward(g.sources) {
+		if s.numbers.Len() > 0 {
+			reused.rows = append(reused.rows, s.rowSource)
+		}
+	}
+	out.records = reused
+	return nil
+}
