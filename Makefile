@@ -164,7 +164,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
 .PHONY: test-long
 test-long: test-programs ## Run the tests that make test keeps short with all their seeds and at full size
-	$(LONG_TEST) ./test/e2e -args -full -many-tasks 10000 -reuse-seeds 20
+	$(LONG_TEST) ./test/e2e -args -full -many-tasks 10000 -crawl-pages 5000 -reuse-seeds 20
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full

@@ -58,6 +58,14 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(records)
+	crawl := recordsSubmit(1, 1, false)
+	crawl.GetSubmit().Spec.Space.GetMap().Grow = &volleyv1.Grow{MaxRecords: 3}
+	added := &journalv1.Entry_AddRecords{AddRecords: &journalv1.AddRecords{Job: s.jobs.nextID, Size: 1, Records: []string{"{}"}, ReadVersion: 1}}
+	grown, err := proto.Marshal(&journalv1.Batch{Version: newestFormat, Entries: []*journalv1.Entry{crawl, {Op: added}}})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(grown)
 	f.Add(sharingSeed(f, s))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, from := range []string{"snapshot.v1", "cluster-snapshot.v6"} {

@@ -38,7 +38,7 @@ type mapRecords struct {
 	// them, so they are only appended to or replaced.
 	rowBlobs []string
 	heldRows []byte
-	growth Growth
+	growth   Growth
 }
 
 // reportTime is when a report has arrived, in Unix milliseconds, and from which attempt.

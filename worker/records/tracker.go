@@ -60,7 +60,7 @@ type Task struct {
 	// GrowColumns are the fields that added records may have; nil: rows add none. AddedRecord is the task's own
 	// record if a row has added it, so that DataSet lacks it.
 	GrowColumns []string `json:",omitempty"`
-	AddedRecord string `json:",omitempty"`
+	AddedRecord string   `json:",omitempty"`
 	// HasOutputs: a record is done only when its outputs are saved, see Tracker.SetSaveOutputs.
 	HasOutputs bool `json:",omitempty"`
 }

@@ -42,7 +42,7 @@ type recordReuse struct {
 	done uint64
 	// Of a map with Map.grow: how many records it begins with, and Submit.added_records.
 	grownTo uint64
-	added []*volleyv1.AddedRecord
+	added   []*volleyv1.AddedRecord
 }
 
 // planRecords plans a map whose records are reused one by one. jobs are the

@@ -31,7 +31,7 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 			continue
 		}
 		dependency := describeDependency(st, d.GetJob(), d.Index, d.GetType())
-		if n := len(facts.Dependencies); n < len(recorded) {
+		if n := len(facts.Dependencies); n < len(recorded) && !grows(dependency.Spec) { // it may have grown since the submit
 			dependency.Digest = recorded[n].GetDigest()
 		} else if dependency.Spec != nil {
 			dependency.Digest, _ = identifyResults(st, d.GetJob(), d.Index, dependency.PairsTasks)

@@ -66,6 +66,9 @@ func identifyResults(st *state.State, job uint64, task *uint64, inOrder bool) (d
 			completeAt = max(completeAt, stopped)
 		}
 	}
+	if j.RecordCounts().GetGrowing() {
+		numbers = append(numbers, job) // it may yet get tasks of its own
+	}
 	return digestOfNumbers(append(numbers, j.RecordCounts().GetTotal())), completeAt
 }
 

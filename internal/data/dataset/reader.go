@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/internal/data/rows"
 )
 
 // Reader reads the records of a Set by their numbers. Successive records are the cheapest. It belongs to
@@ -26,7 +26,7 @@ type Reader struct {
 	unchecked bool
 	// added has the records from firstAdded on, as JSON objects.
 	firstAdded uint64
-	added []string
+	added      []string
 	// Scratch.
 	fields []table.Field
 	line   []byte

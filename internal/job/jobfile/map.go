@@ -6,10 +6,10 @@ import (
 	"math"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/internal/data/dataset"
 )
 
 var mapFields = []field[*volleyv1.Map]{
