@@ -88,6 +88,7 @@ type Client struct {
 	outputs      volleyv1.OutputServiceClient
 	definitions  volleyv1.DefinitionServiceClient
 	tags         volleyv1.TagServiceClient
+	histories volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
 	access       volleyv1.AuthServiceClient
@@ -122,6 +123,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.outputs = volleyv1.NewOutputServiceClient(conn)
 	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
+	c.histories = volleyv1.NewHistoryServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
 	c.aws = volleyv1.NewAwsServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
@@ -938,6 +940,26 @@ func (c *Client) Results(ctx context.Context, req *volleyv1.ListResultsRequest) 
 		}
 		if repeated {
 			yield(nil, &Error{Kind: Unreachable, Op: op, Msg: fmt.Sprintf("the connection was interrupted, and task %d, the last one listed, no longer has a result: list them again", last)})
+		}
+	}
+}
+
+// Histories yields the metrics of a job's tasks step by step, by index. It goes on after an outage of the
+// coordinator. An error is the last element.
+func (c *Client) Histories(ctx context.Context, req *volleyv1.ListHistoriesRequest) iter.Seq2[*volleyv1.ListHistoriesResponse, error] {
+	open := func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ListHistoriesResponse], error) {
+		return c.histories.ListHistories(ctx, req)
+	}
+	return func(yield func(*volleyv1.ListHistoriesResponse, error) bool) {
+		next := uint64(0) // a new stream repeats the tasks before it
+		for m, err := range resumableStream(ctx, c, "list histories of job "+req.JobId, open, func(*volleyv1.ListHistoriesResponse) bool { return true }) {
+			if err == nil && m.GetTask().GetIndex() < next {
+				continue
+			}
+			next = m.GetTask().GetIndex() + 1
+			if !yield(m, err) {
+				return
+			}
 		}
 	}
 }

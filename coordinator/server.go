@@ -39,6 +39,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/wire"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 )
 
 // Server is a running coordinator.
@@ -228,6 +229,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	a.Engine, a.Events = s.engine, e.Events
 	a.LeadingSince = s.engine.LeadingSince
+	a.Histories = s.dispatch.Histories()
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{
@@ -279,6 +281,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	s.running.Go(func() { packer.run(run) })
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
+	judge := &earlystop.Judge{Engine: s.engine, Outputs: s.api.Outputs, Live: s.dispatch.Histories(), Log: c.Logger}
+	s.running.Go(func() { judge.Run(run) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {

@@ -65,6 +65,9 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 		b = append(b, 's')
 	}
 	b = appendOutputs(b, spec)
+	if m := spec.GetMetric(); m.GetPattern() != "" { // it decides what the result holds
+		b = appendField(appendField(append(b, 'p'), m.GetPattern()), m.GetName())
+	}
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/tasksample"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 const (
@@ -179,6 +180,11 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.checkLoop(ctx, c.log) })
+	if c.procs != nil {
+		wg.Go(func() {
+			taskmetrics.SendLive(ctx, c.sched.appendTrackers, func(u []*volleyv1.HistoryUpdate) { s.sendMetrics(ctx, u) })
+		})
+	}
 	writeErr := make(chan error, 1)
 	wg.Go(func() {
 		err := c.writeLoop(ctx, s)
@@ -324,6 +330,7 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		}
 		select {
 		case m.LeftJobs = <-s.leftJobs:
+		case m.LiveHistories = <-s.metrics:
 		default:
 		}
 		if m.Images, s.images = s.images, nil; m.Images == nil {
@@ -332,7 +339,7 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
 		deviceNews := c.devs.TakeNews(&s.samples, m)
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
-		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses()) == 0 {
+		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
 			select {
 			case <-s.wakeup:
 				continue

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/tasksample"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 // execWait limits how long a program from another node waits for the rank beside which it is to run. All
@@ -703,6 +704,9 @@ func (sc *scheduler) takeSupervisorAcks() []supervisor.ExitAck {
 // reportCheckpoint adds a checkpoint to the next report of a lease.
 func (sc *scheduler) reportCheckpoint(lease uint64, c core.Checkpoint) {
 	c.Local = sc.cfg.Store == nil
+	if t := sc.trackerOf(lease, c.Index); t != nil {
+		c.History = t.AtCheckpoint()
+	}
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	sc.core.NoteCheckpoint(lease, c)
@@ -785,6 +789,30 @@ func (sc *scheduler) appendSampledTasks(tasks []tasksample.Task) []tasksample.Ta
 		}
 	}
 	return tasks
+}
+
+// appendTrackers appends what follows the metrics of the tasks that appendSampledTasks lists.
+func (sc *scheduler) appendTrackers(list []*taskmetrics.Tracker) []*taskmetrics.Tracker {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, s := range sc.slots {
+		if s.lease != nil && !s.lease.Dropped() {
+			list = append(list, &s.task.Metrics)
+		}
+	}
+	return list
+}
+
+// trackerOf returns what follows the metrics of a task; nil: it has no slot.
+func (sc *scheduler) trackerOf(lease, index uint64) *taskmetrics.Tracker {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, s := range sc.slots {
+		if s.lease != nil && s.task.Lease == lease && s.task.Index == index {
+			return &s.task.Metrics
+		}
+	}
+	return nil
 }
 
 // mayStartRanks reports whether ranks that are prepared may start now.

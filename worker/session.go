@@ -49,6 +49,7 @@ type session struct {
 	wakeup   chan struct{}
 	probes   chan struct{} // a heartbeat is needed now
 	logs     chan *volleyv1.LogChunk
+	metrics  chan []*volleyv1.HistoryUpdate
 	leftJobs chan *volleyv1.JobList // jobs with files here; the coordinator answers which it has forgotten
 	bye      chan struct{}          // closed to say bye and end
 	byeOnce  sync.Once
@@ -69,6 +70,7 @@ func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_Con
 		checks:   make(chan struct{}, 1),
 		logs:     make(chan *volleyv1.LogChunk, logQueue),
 		leftJobs: make(chan *volleyv1.JobList, 1),
+		metrics:  make(chan []*volleyv1.HistoryUpdate, 1),
 		ended:    make(chan struct{}),
 		bye:      make(chan struct{}),
 	}
@@ -94,6 +96,15 @@ func (s *session) wakeWriter() {
 	select {
 	case s.wakeup <- struct{}{}:
 	default:
+	}
+}
+
+// sendMetrics blocks until connector.writeLoop has room for the updates, or ctx ends.
+func (s *session) sendMetrics(ctx context.Context, updates []*volleyv1.HistoryUpdate) {
+	select {
+	case s.metrics <- updates:
+		s.wakeWriter()
+	case <-ctx.Done():
 	}
 }
 

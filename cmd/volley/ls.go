@@ -244,7 +244,7 @@ func taskListing(job *volleyv1.Job) render.Listing[*volleyv1.Child] {
 		Name: func(c *volleyv1.Child) string { return client.ChildRef(job, c.Index).String() },
 		Columns: []taskColumn{
 			{Name: index, Right: true, Cell: func(c *volleyv1.Child) string { return strconv.FormatUint(c.Index, 10) }},
-			{Name: "STATE", Cell: func(c *volleyv1.Child) string { return render.Enum(c.State) }, Paint: func(s render.Style, c *volleyv1.Child, _ string) string { return s.State(c.State) }},
+			{Name: "STATE", Cell: render.TaskState, Paint: func(s render.Style, c *volleyv1.Child, _ string) string { return s.TaskState(c) }},
 			{Name: "EXIT", Right: true, Cell: last(exitCell)},
 			{Name: "ATTEMPT", Right: true, Cell: last(func(t *volleyv1.Attempt) string { return strconv.Itoa(int(t.Attempt)) })},
 			{Name: "TIME", Right: true, Cell: func(c *volleyv1.Child) string {

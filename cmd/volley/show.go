@@ -186,6 +186,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 			f.add("gpu", "%s", render.GPUSummary(d.Child.Attempts[n-1]))
 		}
 	}
+	addMetricFacts(ctx, a, s, &f, d)
 	if _, err := fmt.Fprintf(a.out, "\n%s", f.String()); err != nil || !j.MultiNode {
 		return err
 	}
@@ -269,6 +270,7 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	f := facts{style: st}
 	f.add("parameters", "%s", render.Params(c.Params))
 	addTaskFacts(&f, c)
+	addMetricFacts(ctx, a, s, &f, d)
 	if d.Job.Hidden {
 		addOwnershipFacts(&f, d)
 	}
@@ -288,7 +290,7 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	if d.Job.MultiNode {
 		what = "rank"
 	}
-	_, err := fmt.Fprintf(a.out, "%s  %s %s  %s\n%s", st.Bold(render.Clean(d.Job.Name)), what, ref, st.State(c.State), f.String())
+	_, err := fmt.Fprintf(a.out, "%s  %s %s  %s\n%s", st.Bold(render.Clean(d.Job.Name)), what, ref, st.TaskState(c), f.String())
 	if err != nil || len(c.Attempts) == 0 {
 		return err
 	}

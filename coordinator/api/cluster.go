@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 )
 
 // clusterService serves the read-only calls about the cluster: nodes, devices,
@@ -19,6 +20,7 @@ type clusterService struct {
 
 	engine  Engine
 	workers Workers
+	live *livehistory.Store
 	version string
 	started time.Time
 	// info and gossip may be nil, see Config.
@@ -152,11 +154,13 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 		task   *volleyv1.RunningTask
 		worker uint32
 		ref    dispatch.TaskRef
+		readable *volleyv1.JobSpec // nil: the caller may not read the job
 	}
 	// Tasks with devices come first: among a hundred thousand tasks, these are
 	// the ones users look for.
 	var with, without []listed
 	out := &volleyv1.ListTasksResponse{}
+	who := request.RightsOf(ctx)
 	if err := eachNode(ctx, s.engine, id, func(st *state.State, w *state.Worker) {
 		for _, id := range w.Leases() {
 			l := st.Lease(id)
@@ -169,7 +173,11 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 				if len(*list) == limit {
 					break
 				}
-				*list = append(*list, listed{runningTask(w, t), w.Num, dispatch.TaskRef{Lease: id, Index: t.Index}})
+				one := listed{task: runningTask(w, t), worker: w.Num, ref: dispatch.TaskRef{Lease: id, Index: t.Index}}
+				if who.AccessTo(st, t.Job) != request.SeeJob {
+					one.readable = t.Job.Spec
+				}
+				*list = append(*list, one)
 			}
 		}
 	}); err != nil {
@@ -190,6 +198,9 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 		now := s.workers.Task(t.worker, t.ref)
 		t.task.CpuUsedMilli, t.task.MemoryUsedBytes = now.CPUMilli, now.MemoryBytes
 		t.task.GpuUtilizationMilli, t.task.GpuMemoryUsedBytes, t.task.Saving = now.GPUMilli, now.GPUMemoryBytes, now.Saving
+		if t.readable != nil {
+			t.task.Metric = liveCurve(s.live, livehistory.Key{Worker: t.worker, Lease: t.ref.Lease, Index: t.ref.Index}, t.readable.GetMetric().GetName())
+		}
 		out.Tasks = append(out.Tasks, t.task)
 	}
 	return out, nil

@@ -60,6 +60,8 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			}
 			if request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob {
 				redactExplanation(out, j, task)
+			} else {
+				explainEarlyStop(out, j, task)
 			}
 			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
 			if hasUnstarted = j.Counts().GetStarting() > 0; hasUnstarted {
@@ -109,6 +111,20 @@ func explainedPointJob(st *state.State, j *state.Job, task *uint64) *state.Job {
 		return point
 	}
 	return st.LivePointJob(j, *task)
+}
+
+// explainEarlyStop adds what the job's stop rule has done.
+func explainEarlyStop(out *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
+	if task == nil {
+		if n := j.Counts().GetStopped(); n > 0 {
+			out.Reason += "; its stop rule has ended " + render.Plural(n, "task") + " early"
+		}
+		return
+	}
+	if stop := state.EarlyStopOf(j, *task); stop != nil {
+		out.Reason = fmt.Sprintf("task %s was stopped early %s", indexedID(j, *task), render.EarlyStop(stop, j.Spec.GetMetric().GetName()))
+		out.Remedy = "to let stopped tasks finish, run the job again without `stop`"
+	}
 }
 
 // estimateStart adds the range for the job's next start to turn, which may be nil. Only the copying of the

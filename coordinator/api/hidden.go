@@ -93,7 +93,7 @@ func redactMessage(m protoreflect.Message) protoreflect.Message {
 
 // fixedStatuses are the status reasons that quote nothing.
 var fixedStatuses = []string{
-	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed,
+	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed, why.StoppedEarly,
 	"All records failed", "Cancelled by user", "Terminated by user", "Interrupted by user", "Preempted",
 }
 

@@ -256,6 +256,12 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 	var best []state.Best
 	cut := func() {
 		slices.SortFunc(best, func(a, b state.Best) int {
+			switch {
+			case a.Stopped && !b.Stopped:
+				return 1
+			case b.Stopped && !a.Stopped:
+				return -1
+			}
 			return cmp.Or(sign*cmp.Compare(a.Value, b.Value), cmp.Compare(a.Index, b.Index))
 		})
 		best = best[:min(uint64(len(best)), limit)]

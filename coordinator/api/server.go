@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 )
 
 // Engine is what the API needs of the engine.
@@ -72,6 +73,8 @@ type Config struct {
 	Images  *dispatch.Images
 	Blobs   *blob.Store
 	Version string
+	// Histories has the metrics of running tasks. May be nil.
+	Histories *livehistory.Store
 	// StoredLogs may be nil.
 	StoredLogs StoredLogs
 	// Events is the engine's log of events. If it is nil, EventService is not served.
@@ -113,6 +116,7 @@ type Server struct {
 	events  *eventService
 
 	definitions *definitionService
+	histories   *historyService
 	tags        *tagService
 	aws         *awsService
 
@@ -170,7 +174,7 @@ func New(c Config) *Server {
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,
 		},
-		cluster: &clusterService{engine: c.Engine, workers: c.Workers, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
+		cluster: &clusterService{engine: c.Engine, workers: c.Workers, live: c.Histories, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
@@ -183,6 +187,7 @@ func New(c Config) *Server {
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
+		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
 }
 
@@ -203,6 +208,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 		volleyv1.RegisterEventServiceServer(r, s.events)
 	}
 	volleyv1.RegisterDefinitionServiceServer(r, s.definitions)
+	volleyv1.RegisterHistoryServiceServer(r, s.histories)
 	volleyv1.RegisterTagServiceServer(r, s.tags)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)
 }

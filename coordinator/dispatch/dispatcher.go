@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 )
 
 // Engine is what dispatch needs of the engine.
@@ -66,6 +67,7 @@ type Dispatcher struct {
 	closed        bool
 
 	images    *Images
+	histories *livehistory.Store
 	permits   *permitService
 	secrets   *secret.Keeper // nil: secrets of jobs cannot be decrypted
 	malformed malformedReports
@@ -75,7 +77,7 @@ type Dispatcher struct {
 // later, with Bind; until then Connect waits.
 func New(log *slog.Logger) *Dispatcher {
 	return &Dispatcher{
-		log: log, bound: make(chan struct{}),
+		log: log, bound: make(chan struct{}), histories: livehistory.NewStore(),
 		pending: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
 		multiNodeJobs: newMultiNodeJobs(), images: newImages(), permits: newPermitService(log), malformed: malformedReports{log: log},
 	}
@@ -89,6 +91,9 @@ func (d *Dispatcher) Bind(e Engine) {
 
 // Images returns what the connected workers have of container images.
 func (d *Dispatcher) Images() *Images { return d.images }
+
+// Histories returns the metrics of running tasks.
+func (d *Dispatcher) Histories() *livehistory.Store { return d.histories }
 
 // SetRedirect sets the source of the status that names the leader, which
 // workers get while this coordinator is not the leader. Call it before Bind.

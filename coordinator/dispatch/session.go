@@ -324,6 +324,9 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if m.GetTaskSamples() != nil {
 		s.handleTaskSamples(m.GetTaskSamples())
 	}
+	if updates := m.GetLiveHistories(); len(updates) > 0 && s.isCurrent() { // a newer session has sent them whole
+		s.handleLiveHistories(updates)
+	}
 	if err := s.reclaimIfDue(ctx); err != nil {
 		return err
 	}
@@ -485,6 +488,14 @@ func (s *session) handleTaskSamples(m *volleyv1.TaskSamples) {
 	if err := s.samples.updateTasks(m, time.Now()); err != nil && !s.badSamplesLogged {
 		s.badSamplesLogged = true
 		s.d.log.Warn("ignoring malformed task samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
+	}
+}
+
+// handleLiveHistories is handleSamples for the metrics of tasks.
+func (s *session) handleLiveHistories(updates []*volleyv1.HistoryUpdate) {
+	if err := s.d.histories.Add(s.worker, updates); err != nil && !s.badSamplesLogged {
+		s.badSamplesLogged = true
+		s.d.log.Warn("ignoring malformed metrics of tasks", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
 	}
 }
 

@@ -54,6 +54,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetWorkerReport(); state.HasRecords(r) && mayWrite(j, state.FormatRecords) != nil {
 		state.DropRecords(r)
 	}
+	if r := e.GetWorkerReport(); state.HasHistories(r) && mayWrite(j, state.FormatHistories) != nil {
+		state.DropHistories(r)
+	}
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}

@@ -39,6 +39,8 @@ type chunk struct {
 	use map[uint16][]deviceUse
 	// checkpoints has the newest checkpoint of each task that has one.
 	checkpoints map[uint16]checkpoint
+	// taskMetrics has the tasks with a history of metrics, or that are stopped early.
+	taskMetrics map[uint16]taskMetrics
 }
 
 func newChunk(epoch, size, first uint64) *chunk {
@@ -63,6 +65,7 @@ func (c *chunk) clone(epoch uint64) *chunk {
 	if c.uncharged != nil {
 		n.uncharged = maps.Clone(c.uncharged)
 	}
+	n.taskMetrics = maps.Clone(c.taskMetrics)
 	n.use, n.checkpoints, n.stored = maps.Clone(c.use), maps.Clone(c.checkpoints), maps.Clone(c.stored)
 	return n
 }
@@ -132,6 +135,19 @@ func (c *chunk) setStored(k uint16, at StoredOutput) {
 	c.stored[k] = at
 }
 
+func (c *chunk) setTaskMetrics(k uint16, m taskMetrics) {
+	if len(m.parts) == 0 && m.stop == nil {
+		delete(c.taskMetrics, k)
+		return
+	}
+	if c.taskMetrics == nil {
+		c.taskMetrics = map[uint16]taskMetrics{}
+	}
+	c.taskMetrics[k] = m
+}
+
+func (c *chunk) dropEarlyStop(k uint16) { c.setTaskMetrics(k, taskMetrics{parts: c.taskMetrics[k].parts}) }
+
 // addDeviceUse stores the GPU use of the attempt that has just ended.
 func (c *chunk) addDeviceUse(k uint16, u deviceUse) {
 	if c.use == nil {
@@ -146,6 +162,7 @@ func (c *chunk) dropDetails(k uint16) {
 	delete(c.history, k)
 	delete(c.use, k)
 	delete(c.checkpoints, k)
+	delete(c.taskMetrics, k)
 }
 
 // deviceUseOf returns the GPU use of an attempt of the task at position k; nil: it had no GPUs.
@@ -174,7 +191,7 @@ func (c *chunk) snapshot(base uint64) *journalv1.SnapshotChunk {
 		m.Uncharged = append(m.Uncharged, uint32(k), uint32(c.uncharged[k]))
 	}
 	m.GpuPositions, m.GpuRecords = c.snapshotUse()
-	m.Saved = c.snapshotCheckpoints()
+	m.Saved, m.TaskMetrics = c.snapshotCheckpoints(), snapshotTaskMetrics(c)
 	m.Stored, m.StoredIn = c.snapshotStored()
 	return m
 }
@@ -242,7 +259,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 		}
 		c.addUncharged(uint16(m.GetUncharged()[i]), uint16(m.GetUncharged()[i+1]))
 	}
-	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readCheckpoints(m.GetSaved()), c.readStored(m.GetStored(), m.GetStoredIn())); err != nil {
+	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readCheckpoints(m.GetSaved()), c.readStored(m.GetStored(), m.GetStoredIn()), readTaskMetrics(j, c, m.GetTaskMetrics())); err != nil {
 		return fmt.Errorf("job %d: chunk %d: %w", j.ID, m.GetBase(), err)
 	}
 	j.chunks[m.GetBase()] = c

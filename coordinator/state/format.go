@@ -65,6 +65,8 @@ const (
 	FormatQueuedLeases = 7
 	// FormatPools adds the settings of pools, and leases in the pools of their queue.
 	FormatPools = 7
+	// FormatHistories adds histories of metrics, and tasks that are stopped early.
+	FormatHistories = 8
 	// FormatProvenance adds the project of a job, the paths that it watches and the results that it depends on.
 	FormatProvenance = 8
 	// FormatWrittenValues adds formats of placeholders, written names and numbers, and Slurm's variables.
@@ -94,6 +96,9 @@ var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {
 		// Reports come many times a second, and are too large to walk by reflection.
+		if HasHistories(r) {
+			return FormatHistories
+		}
 		if HasPreemptedAgo(r) {
 			return FormatInterruptionTimes
 		}
@@ -147,6 +152,18 @@ func HasRecords(r *journalv1.WorkerReport) bool {
 func DropRecords(r *journalv1.WorkerReport) {
 	for _, l := range r.GetReport().GetLeases() {
 		l.Records = nil
+	}
+}
+
+// HasHistories reports whether the report has histories of metrics.
+func HasHistories(r *journalv1.WorkerReport) bool {
+	return slices.ContainsFunc(r.GetReport().GetLeases(), func(l *volleyv1.LeaseReport) bool { return len(l.GetHistories()) > 0 })
+}
+
+// DropHistories removes the histories from a report, which may be nil. Its tasks keep their last values.
+func DropHistories(r *journalv1.WorkerReport) {
+	for _, l := range r.GetReport().GetLeases() {
+		l.Histories = nil
 	}
 }
 

@@ -84,6 +84,8 @@ type Job struct {
 // Best is the best task by the job's metric.
 type Best struct {
 	OK    bool
+	// Stopped: it was stopped early, and ranks after the tasks that were not.
+	Stopped bool
 	Index uint64
 	Value float64
 }
@@ -162,7 +164,7 @@ func (j *Job) Counts() *volleyv1.Counts {
 	}
 	return &volleyv1.Counts{
 		Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running,
-		Succeeded: j.succeeded, Failed: j.failed, Skipped: j.skipped,
+		Succeeded: j.succeeded, Failed: j.failed, Skipped: j.skipped, Stopped: j.stoppedEarly,
 	}
 }
 
@@ -619,12 +621,14 @@ func (j *Job) mayHoldResults() bool {
 		return true
 	}
 	c := j.chunks[0]
-	return c != nil && slices.ContainsFunc(c.output, func(b []byte) bool { return len(b) >= MinMovedOutput })
+	return c != nil && (slices.ContainsFunc(c.output, func(b []byte) bool { return len(b) >= MinMovedOutput }) ||
+		len(c.taskMetrics) > 0 && len(appendHeldHistories(nil, j, 0, MinMovedOutput)) > 0)
 }
 
-// AppendHeld appends the outputs that are in the state and have at least the given number of bytes.
+// AppendHeld appends the outputs and histories that are in the state and have at least the given number of bytes.
 func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
+		list = appendHeldHistories(list, j, base, least)
 		for k, b := range j.chunks[base].output {
 			if len(b) >= least {
 				list = append(list, HeldOutput{j.ID, base<<chunkBits + uint64(k), b})

@@ -458,6 +458,7 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 				continue
 			}
 			r.setPhase(phaseWaiting)
+			c.dropEarlyStop(k)
 			r.setLost(0)
 			j.dropRequiredCheckpoint(i)
 			if c.uncharged == nil {
@@ -469,7 +470,7 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 	if failedOnly {
 		j.failed = 0
 	} else {
-		j.failed, j.succeeded, j.best = 0, 0, Best{}
+		j.failed, j.succeeded, j.stoppedEarly, j.best = 0, 0, 0, Best{}
 	}
 	return count
 }

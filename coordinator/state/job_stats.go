@@ -11,6 +11,8 @@ import (
 
 // jobStats has the totals over the attempts of a job. Job embeds it.
 type jobStats struct {
+	// stoppedEarly counts the succeeded tasks that the job's stop rule has ended.
+	stoppedEarly uint64
 	attempts uint64 // ended attempts
 	taskUS   uint64 // sum of their durations, in microseconds
 	stale    uint64 // results refused because their lease was lost

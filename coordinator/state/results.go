@@ -58,6 +58,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		j := rr.jobs.writable(l.Job)
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
 		applyRecordReports(j, l, lr, repeated, rr.step.now)
+		recordHistories(rr.jobs, j, l, lr)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -161,6 +162,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 		return
 	}
 	c, k, r := recordAttempt(j, l, w, i, e)
+	applyEarlyStop(j, c, k, e)
 	stopped := e.outcome == volleyv1.Outcome_OUTCOME_KILLED && !j.terminate && !j.killing.Contains(i)
 	if stopped && w.stopping() {
 		e.drained, e.uncharged, e.hostLost = true, true, true
@@ -529,6 +531,11 @@ func (rr *resultRecorder) storeOutputs(op *journalv1.StoreOutputs) (Result, erro
 		j := rr.jobs.byID[job]
 		if j == nil || i >= j.Size {
 			continue // purged meanwhile
+		}
+		if storeHistory(rr.jobs, TaskRef{job, i}, StoredOutput{digest, offset, length}, sum) {
+			rr.outputsMoved += length
+			r.Count++
+			continue
 		}
 		k := uint16(i & (chunkLen - 1))
 		if c := j.chunks[i>>chunkBits]; c == nil || c.output == nil || length == 0 || uint64(len(c.output[k])) != length || OutputSum(c.output[k]) != sum {

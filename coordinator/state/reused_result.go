@@ -25,7 +25,7 @@ func splitReusedDetail(detail string) (job, remark string) {
 }
 
 // copyDetails gives task i of j what task index of from has beside its last attempt and its output: its
-// earlier attempts, their use of GPUs, and its newest checkpoint.
+// earlier attempts, their use of GPUs, the history of its metrics, and its newest checkpoint.
 func copyDetails(j *Job, i uint64, from *Job, index uint64) {
 	src, _ := from.recordOf(index)
 	if src == nil {
@@ -44,6 +44,7 @@ func copyDetails(j *Job, i uint64, from *Job, index uint64) {
 		}
 		c.history[k] = earlier
 	}
+	c.setTaskMetrics(k, src.taskMetrics[at])
 	for _, u := range src.use[at] {
 		c.addDeviceUse(k, u)
 	}

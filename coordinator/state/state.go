@@ -175,6 +175,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatRecords {
 		DropRecords(e.GetWorkerReport())
 	}
+	if stamp < FormatHistories {
+		DropHistories(e.GetWorkerReport())
+	}
 	format := max(s.format, stamp)
 	if _, _, err := s.applyUpTo(e, stamp); err != nil {
 		return err
@@ -237,6 +240,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.nodes.deviceCordon(op.DeviceCordon)
 	case *journalv1.Entry_Preempt:
 		return s.lifecycle.preempt(op.Preempt)
+	case *journalv1.Entry_StopEarly:
+		return stopEarly(&s.lifecycle, op.StopEarly), nil
 	case *journalv1.Entry_KeepRoom:
 		return s.preemptions.keepRoom(op.KeepRoom)
 	case *journalv1.Entry_DefinitionRegister:
@@ -746,6 +751,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 		last.Gpu = s.leases.devicesInUse(j, s.workers.byNum[r.worker], i)
 	}
 	p.Attempts = append(p.Attempts, last)
+	p.Stopped = EarlyStopOf(j, i)
 	if r.phase() == phaseReused {
 		s.describeReuse(p, j)
 	}

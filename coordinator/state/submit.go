@@ -161,7 +161,11 @@ func reuseResults(jobs *jobTable, j *Job, r *journalv1.Reuse, origins bool) {
 			v = src.metric[o&(chunkLen-1)]
 		}
 		c.setMetric(n, v)
-		j.updateBest(i, v)
+		if EarlyStopOf(j, i) != nil {
+			j.stoppedEarly++
+		} else {
+			j.updateBest(i, v)
+		}
 		j.succeeded++
 		j.skipped++
 	}

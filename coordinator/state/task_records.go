@@ -288,6 +288,13 @@ func (t *taskRecords) outputsStoredIn(named map[string]bool) {
 		for _, at := range c.stored {
 			named[at.Digest] = true
 		}
+		for _, m := range c.taskMetrics {
+			for _, p := range m.parts {
+				if p.Stored.Length > 0 {
+					named[p.Stored.Digest] = true
+				}
+			}
+		}
 	}
 }
 
@@ -328,6 +335,17 @@ func (t *taskRecords) AddSucceeded(set *sharding.Set, block uint64, takenOver bo
 	for k := range c.recs {
 		if p := c.recs[k].phase(); p == phaseSucceeded || p == phaseReused && takenOver {
 			set.Add(block<<chunkBits + uint64(k))
+		}
+	}
+}
+
+// RemoveStoppedEarly removes the tasks of a block from the set that the job's stop rule has ended.
+func (t *taskRecords) RemoveStoppedEarly(set *sharding.Set, block uint64) {
+	if c := t.chunks[block]; c != nil {
+		for k, m := range c.taskMetrics {
+			if m.stop != nil {
+				set.Remove(block<<chunkBits + uint64(k))
+			}
 		}
 	}
 }
@@ -386,7 +404,7 @@ func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
 	}
 	for k, v := range c.metric {
 		if p := c.recs[k].phase(); !math.IsNaN(v) && (p == phaseSucceeded || p == phaseReused) {
-			list = append(list, Best{OK: true, Index: block<<chunkBits + uint64(k), Value: v})
+			list = append(list, Best{OK: true, Stopped: c.taskMetrics[uint16(k)].stop != nil, Index: block<<chunkBits + uint64(k), Value: v})
 		}
 	}
 	return list

@@ -443,6 +443,9 @@ func (c *Core[T]) NoteStarted(l *Lease[T], t *Task) {
 // the next attempt has taken over.
 func (c *Core[T]) NoteCheckpoint(lease uint64, checkpoint Checkpoint) {
 	if l := c.Lease(lease); l != nil {
+		if c.newsOf(l).bytes >= maxReportBytes {
+			l.news = nil // full: start another
+		}
 		c.newsOf(l).addCheckpoint(checkpoint)
 	}
 }
@@ -493,6 +496,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		n = c.newsOf(l)
 		c.setUrgent()
 	}
+	n.addHistory(r.History)
 	succeeded = r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED
 	switch cause := t.stopCause; {
 	case r.Lost, (cause == Preempted || cause == Moved) && !succeeded:

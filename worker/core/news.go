@@ -90,9 +90,18 @@ func (n *leaseNews) addPreempted(t *Task, endedAgo time.Duration, moved bool) {
 	}
 }
 
+// addHistory does nothing for nil.
+func (n *leaseNews) addHistory(u *volleyv1.HistoryUpdate) {
+	if u != nil {
+		n.report.Histories = append(n.report.Histories, u)
+		n.bytes += 20 + len(u.GetHistory())
+	}
+}
+
 // addCheckpoint adds a checkpoint, replacing an earlier one of the same task.
 func (n *leaseNews) addCheckpoint(c Checkpoint) {
 	n.bytes += 28
+	n.addHistory(c.History)
 	if i := slices.IndexFunc(n.checkpoints, func(o Checkpoint) bool { return o.Index == c.Index }); i >= 0 {
 		n.checkpoints[i] = c
 		return

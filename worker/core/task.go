@@ -62,6 +62,8 @@ type Result struct {
 	Metric    float64
 	HasMetric bool
 	GPU       GPUUse
+	// History has its metrics, also if it was preempted; nil: none.
+	History *volleyv1.HistoryUpdate
 	// Parts, if any, are reported instead of this result. They come from bisecting a fused task that failed.
 	Parts []PartResult
 	// Lost: the outcome is unknown, through no fault of the task. It is reported as preempted.
@@ -98,4 +100,6 @@ type Checkpoint struct {
 	Took time.Duration
 	// Local: it is in a store that only this node has.
 	Local bool
+	// History has the metrics that the task has reported since the checkpoint before; nil: none.
+	History *volleyv1.HistoryUpdate
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/output"
 )
 
 // Adoption is what an earlier agent left under the supervisor.
@@ -53,9 +54,13 @@ func (x *Adopted) Permits(spec *volleyv1.JobSpec) (held limit.HeldSlot, ok bool)
 }
 
 // collectResult is Slot.collectResult for a task that ended without a slot.
-func (x *Adopted) collectResult(t *Task, r *Result) {
+func (x *Adopted) collectResult(t *Task, logs *output.Store, r *Result) {
+	mayHaveResumed := t.Spec.GetCheckpoint() != nil
 	if x.Result != nil {
 		applyTaskResult(x.Result, r)
+		if h := x.Result.GetHistory(); len(h) > 0 {
+			r.history = &volleyv1.HistoryUpdate{LeaseId: x.Lease, Index: x.index, History: h, Whole: true, Resumed: mayHaveResumed}
+		}
 		return
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
@@ -70,6 +75,7 @@ func (x *Adopted) collectResult(t *Task, r *Result) {
 	} else {
 		m.MergeFile(x.dir, x.staleResults)
 	}
+	t.trackMetrics(logs, nil, mayHaveResumed)
 	r.setSelfReport(&m, t)
 }
 

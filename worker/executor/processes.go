@@ -791,6 +791,6 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	// The last process of a task that has written records ahead does not tell its outcome. They are leftovers.
 	r.Lost = r.Lost || p.recordLogs.newestOf(x) != nil
 	if !r.Lost {
-		x.collectResult(t, r)
+		x.collectResult(t, p.Output, r)
 	}
 }

@@ -36,6 +36,8 @@ type Result struct {
 	Seq uint64
 
 	gpu core.GPUUse
+	// history has the metrics of the attempt; nil: none.
+	history *volleyv1.HistoryUpdate
 	// parts has the results of a fused task that failed and was bisected. If it is empty, all indexes have
 	// the same outcome.
 	parts []partResult
@@ -74,6 +76,7 @@ func (r *Result) ToReport(to *core.Result) {
 		to.GPU = core.GPUUse{} // what its GPUs drew meanwhile is not its use
 	}
 	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
+	to.History = r.history
 	if len(r.parts) > 0 {
 		to.Parts = make([]core.PartResult, len(r.parts))
 		for i := range r.parts {
@@ -96,6 +99,7 @@ func (r *Result) setExit(res *runner.Result) {
 
 // setSelfReport adds what the task reported about itself.
 func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
+	r.history = t.Metrics.End(m, r.succeeded())
 	sum := m.Finish(t.Spec.GetMetric().GetName())
 	r.Output, r.Metric, r.HasMetric = sum.Output, sum.Metric, sum.HasMetric
 	if r.Reason != "" && sum.Remarks != "" {

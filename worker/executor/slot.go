@@ -104,6 +104,7 @@ func (s *Slot) Number() int { return s.number }
 
 // Run runs the task and stores in r, which must be zero, how it ended.
 func (s *Slot) Run(t *Task, r *Result) {
+	defer t.Metrics.Forget()
 	if s.warm != nil || len(t.Displaced) > 0 {
 		s.makeRoom(t)
 	}
@@ -704,6 +705,7 @@ func (s *Slot) prepareLaunch(c *execution) error {
 // can be stopped, and programs can run beside it.
 func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result) {
 	t := c.task
+	t.trackMetrics(s.p.Output, s.sock, s.saver != nil && !s.saver.BeganEmpty())
 	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
 	defer s.saveBeforeTimeout(began)()
 	s.setHost(t, proc)
@@ -1157,6 +1159,7 @@ func (s *Slot) awaitLostTask(r *Result) bool {
 
 // awaitAdopted waits for the end of t, which is the adopted task x.
 func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
+	defer t.Metrics.Forget()
 	proc, err := s.supervised.adopt(x.Seq)
 	if err != nil {
 		// If this agent is detaching already, the task runs on.

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
 	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 // ErrStoppedBeforeStart is the error of a task that was stopped while it waited to start.
@@ -65,6 +66,8 @@ type Task struct {
 	Displaced []*WarmProgram
 	// Starts is notified by MarkStarted; it may be nil.
 	Starts *StartSignal
+	// Metrics follows what the task reports while it runs.
+	Metrics taskmetrics.Tracker
 
 	job     *Job
 	started atomic.Bool
@@ -205,6 +208,11 @@ func (t *Task) stopReason() string {
 
 func (t *Task) outputRef() output.Ref {
 	return output.Ref{Job: t.Job, Index: t.Index, Attempt: t.Attempt}
+}
+
+// trackMetrics follows the metrics of a process that has started. socket may be nil.
+func (t *Task) trackMetrics(logs *output.Store, socket *tasksocket.Socket, resumed bool) {
+	t.Metrics.Begin(taskmetrics.Attempt{Spec: t.Spec, Lease: t.Lease, Ref: t.outputRef(), Logs: logs, Socket: socket, Resumed: resumed})
 }
 
 // setOnStop sets onStop and onKill, and calls them at once if Stop or Kill came first.

@@ -95,7 +95,7 @@ func (k *taskRecord) outputRef() output.Ref {
 // files that the agent then removes.
 func fillTaskResult(m *supervisorv1.TaskResult, r *Result) {
 	*m = supervisorv1.TaskResult{
-		Reason: r.Reason, Output: r.Output, HasMetric: r.HasMetric, Metric: r.Metric,
+		Reason: r.Reason, Output: r.Output, HasMetric: r.HasMetric, Metric: r.Metric, History: r.history.GetHistory(),
 		GpuPeakMib: r.gpu.PeakMiB, GpuMs: r.gpu.Millis, GpuMj: r.gpu.Millijoules, GpuUtilizationMilli: r.gpu.UtilizationMilli, GpuSmMilli: r.gpu.SMMilli,
 		GpuDramMilli: r.gpu.DRAMMilli, GpuTensorMilli: r.gpu.TensorMilli, GpuFlags: r.gpu.Flags,
 	}

@@ -53,6 +53,8 @@ type Saver struct {
 	fence   uint64
 	rank    *rankSaver // nil: the task is no rank of a multi-node job
 	trigger *trigger   // nil: the task decides when it writes the directory
+	// beganEmpty: Restore has found no checkpoint.
+	beganEmpty bool
 
 	// These fields belong to the goroutine of run while there is one, else to the caller.
 	history        *checkpoint.History // nil until openHistory has succeeded
@@ -216,6 +218,7 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 	} else {
 		c, err = s.history.Restore(ctx, s.dir)
 	}
+	s.beganEmpty = c == nil
 	if c != nil {
 		from := s.history.RestoredBytes()
 		s.log.Info("restored a checkpoint", "number", c.GetNumber(), "bytes", c.GetBytes(), "of", c.GetNode(),
@@ -223,6 +226,9 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 	}
 	return err
 }
+
+// BeganEmpty reports whether Restore has found no checkpoint. After Resume that is not known, and it is false.
+func (s *Saver) BeganEmpty() bool { return s.beganEmpty }
 
 // checkStoreLag returns an error if the store has lacked the newest checkpoint for longer than
 // Config.StoreLag, and nil if it should be asked again: it may be a replica that is behind.

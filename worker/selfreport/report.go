@@ -3,6 +3,9 @@
 package selfreport
 
 import (
+	"encoding/json"
+	"math"
+	"encoding/base64"
 	"bytes"
 	"errors"
 	"fmt"
@@ -17,6 +20,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/worker/taskfile"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -35,6 +40,8 @@ type Report struct {
 	// OfSeveralRecords is set for a process of a map that has several records. Several objects in its
 	// results.json are then probably meant as rows.
 	OfSeveralRecords bool
+	// History has the numbers among the "metrics" of the lines.
+	History metrichistory.History
 }
 
 // severalObjects is the remark on such a file.
@@ -73,7 +80,10 @@ func (m *Report) mergeLine(line []byte) error {
 	if o.Empty() {
 		return errors.New(`empty object; want {"metrics": {…}} or {"result": {…}}`)
 	}
-	for _, key := range o.Keys() {
+	keys := o.Keys()
+	hasStep := slices.Contains(keys, "step") && slices.Contains(keys, "metrics")
+	keys = slices.DeleteFunc(keys, func(key string) bool { return hasStep && key == "step" })
+	for _, key := range keys {
 		if key != "metrics" && key != "result" {
 			return fmt.Errorf(`unknown key %q; want "metrics" or "result"`, text.Clip(key, 60))
 		}
@@ -81,9 +91,12 @@ func (m *Report) mergeLine(line []byte) error {
 			return fmt.Errorf("%s: not a JSON object", key)
 		}
 	}
-	for _, key := range o.Keys() {
+	for _, key := range keys {
 		part := o.Member(key)
 		if key == "metrics" {
+			if err := m.addToHistory(o, hasStep); err != nil {
+				remarks = append(remarks, err.Error())
+			}
 			part = results.Within(key, part)
 		}
 		m.merge(part)
@@ -94,12 +107,57 @@ func (m *Report) mergeLine(line []byte) error {
 	return nil
 }
 
+func (m *Report) addToHistory(line *results.Object, hasStep bool) (err error) {
+	step := uint64(metrichistory.NoStep)
+	if hasStep {
+		v, ok, _ := line.Metric("step")
+		if !ok {
+			v = math.NaN()
+		}
+		if step, err = metrichistory.ToStep(v); err != nil {
+			return err
+		}
+	}
+	line.Member("metrics").EachNumber(func(name string, v float64) {
+		if lost := m.History.Add(name, step, v); lost != nil && err == nil {
+			err = lost
+		}
+	})
+	return err
+}
+
+// MergePrinted takes the last values that a task has printed, unless it has reported results of those names.
+func (m *Report) MergePrinted(printed []*volleyv1.MetricSeries) {
+	for _, s := range printed {
+		if !m.object.Empty() && slices.Contains(m.object.Keys(), s.GetName()) {
+			continue
+		}
+		name, _ := json.Marshal(s.GetName()) // a string never fails
+		o, remarks, err := results.Parse(fmt.Appendf(nil, "{%s:%v}", name, s.GetValues()[len(s.GetValues())-1]))
+		if err == nil {
+			m.merge(o)
+			m.Remark(strings.Join(remarks, "; "))
+		}
+	}
+}
+
+// historyPrefix begins the line of HistoryLine. No line of a task that is kept begins with a space.
+const historyPrefix = " history "
+
+// HistoryLine returns the history as one line for MergeLineFile, with its newline.
+func (m *Report) HistoryLine() []byte {
+	return append(base64.StdEncoding.AppendEncode([]byte(historyPrefix), metrichistory.Encode(m.History.Series())), '\n')
+}
+
 // MergeLineFile merges a file with lines that the task wrote to the socket of an earlier agent, if
 // there is one. A last line without its end is left out: that agent died while it wrote it.
 func (m *Report) MergeLineFile(path string) {
 	b, _ := os.ReadFile(path) // an error: the task has reported nothing
 	for line := range bytes.Lines(b) {
-		if bytes.HasSuffix(line, []byte("\n")) {
+		if history, ok := bytes.CutPrefix(line, []byte(historyPrefix)); ok {
+			encoded, _ := base64.StdEncoding.AppendDecode(nil, history)
+			_ = m.History.Merge(encoded) // it fails if the line was cut off
+		} else if bytes.HasSuffix(line, []byte("\n")) {
 			_ = m.MergeLine(bytes.TrimSpace(line)) // the task got the error from the earlier agent
 		}
 	}
@@ -182,7 +240,7 @@ func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whol
 // socketName is how remarks name the socket.
 const socketName = "VOLLEY_SOCKET"
 
-// MergeLine merges one line from the socket: {"metrics": {…}} or {"result": {…}}. The error, which is also
+// MergeLine merges one line from the socket: {"metrics": {…}, "step": 5} or {"result": {…}}. The error, which is also
 // added as a remark, says which part was rejected; the rest is merged.
 func (m *Report) MergeLine(line []byte) error {
 	err := m.mergeLine(line)

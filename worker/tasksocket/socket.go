@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/warm"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 )
 
 const (
@@ -148,6 +149,15 @@ func (s *Socket) Interim(metric string) selfreport.Summary {
 	defer s.mu.Unlock()
 	return s.report.Interim(metric)
 }
+
+// LockHistory returns the history of the current task, which any goroutine may use until it calls UnlockHistory.
+func (s *Socket) LockHistory() *metrichistory.History {
+	s.mu.Lock()
+	return &s.report.History
+}
+
+// UnlockHistory ends what LockHistory has begun.
+func (s *Socket) UnlockHistory() { s.mu.Unlock() }
 
 // TakeReport is End for a warm program, which goes on to the next task.
 func (s *Socket) TakeReport(r *selfreport.Report) {
@@ -391,7 +401,7 @@ func (s *Socket) persistLine(line []byte) {
 	line = append(slices.Clone(line), '\n')
 	flags := os.O_CREATE | os.O_WRONLY | os.O_APPEND
 	if s.linesSize+len(line) > maxLinesSize {
-		line = s.report.AsLine()
+		line = append(s.report.AsLine(), s.report.HistoryLine()...)
 		flags = os.O_CREATE | os.O_WRONLY | os.O_TRUNC
 		s.linesSize = 0
 	}

@@ -66,6 +66,7 @@ type Follower struct {
 
 	wait          waitTracker
 	stall         stallTracker
+	curves curveCache
 	reportedKinds map[string]bool
 	best          *volleyv1.Child
 	// seenFailed is the number of failed tasks at the last fetch.
@@ -129,7 +130,8 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			return job, err
 		}
 		f.checkLimitStall(ctx, job, now)
-		f.View.Update(State{Job: job, Best: f.best, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
+		curves := f.curves.get(ctx, f.Client, job, time.Now())
+		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
 	}
 }
 

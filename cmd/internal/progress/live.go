@@ -58,6 +58,9 @@ func (l *Live) Update(s State, now time.Time) {
 			{text: render.Params(s.Best.Params)},
 		}, width)
 	}
+	for _, h := range s.Curves {
+		l.writeLine(&b, []segment{{text: "  " + CurveText(s.Job, h, l.ASCII)}}, width)
+	}
 	l.draw(b.String())
 }
 

@@ -200,7 +200,10 @@ func countsText(c *volleyv1.Counts) string {
 			parts = append(parts, render.Count(n)+" "+what)
 		}
 	}
-	ok := render.Count(c.GetSucceeded()) + " succeeded"
+	ok := render.Count(c.GetSucceeded()-c.GetStopped()) + " succeeded"
+	if c.GetStopped() > 0 {
+		ok += ", " + render.Count(c.GetStopped()) + " stopped early"
+	}
 	if c.GetSkipped() > 0 {
 		ok += fmt.Sprintf(" (%s done before)", render.Count(c.GetSkipped()))
 	}
@@ -223,7 +226,9 @@ func missingMetricHint(r Report) string {
 		return "" // a string always encodes
 	}
 	text := fmt.Sprintf("no task reported %s: write {%s: …} to results.json in the task's directory", name, key)
-	if len(r.Reported) > 0 {
+	if pattern := r.Job.GetMetric().GetPattern(); pattern != "" {
+		text = fmt.Sprintf("no task printed a finite %s in a line that matches metric.pattern, %s", name, pattern)
+	} else if len(r.Reported) > 0 {
 		text = fmt.Sprintf("no task reported %s: set `metric` to a value that they did report: %s", name, strings.Join(r.Reported, ", "))
 	} else if r.RanksRecords {
 		text = fmt.Sprintf("no record has a number for %s in its row", name)
@@ -394,6 +399,9 @@ func Ranking(w io.Writer, r Report) error {
 		t.Header = append(t.Header, render.Clean(n))
 		t.Right = append(t.Right, true)
 	}
+	if r.Top[len(r.Top)-1].GetStopped() != nil { // they come last
+		t.Header, t.Right = append(t.Header, "STOPPED"), append(t.Right, false)
+	}
 	for i, c := range r.Top {
 		value := ""
 		if c.Metric != nil {
@@ -406,6 +414,9 @@ func Ranking(w io.Writer, r Report) error {
 				v = "-"
 			}
 			row = append(row, render.Short(v))
+		}
+		if c.GetStopped() != nil {
+			row = append(row, fmt.Sprintf("at step %d", c.GetStopped().GetStep()))
 		}
 		t.Add(row...)
 		if i == 0 {

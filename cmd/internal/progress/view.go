@@ -17,6 +17,8 @@ type State struct {
 	Job *volleyv1.Job
 	// Best is the best task so far, with its parameters. It may be nil.
 	Best *volleyv1.Child
+	// Curves are those of RunningCurves.
+	Curves []*volleyv1.ListHistoriesResponse
 	// Stopping is set when the job is being terminated.
 	Stopping bool
 	// Wait is why nothing runs, or what holds up the tasks that do, once that has lasted. It
@@ -168,6 +170,9 @@ func (p *Plain) printCounts(s State, now time.Time, tenth, done uint64) {
 		fmt.Fprintf(&b, "  best %s %s (%d)", render.Clean(s.Job.GetMetric().GetName()), render.Number(*s.Best.Metric), s.Best.Index)
 	}
 	fmt.Fprintf(p.W, "job %s: %s\n", s.Job.Id, strings.TrimSpace(b.String()))
+	for _, h := range s.Curves {
+		fmt.Fprintf(p.W, "  %s\n", CurveText(s.Job, h, true))
+	}
 }
 
 // Note prints the text.
@@ -208,6 +213,9 @@ func statusLine(s State, m *Meter) []segment {
 	}
 	if n := tasks.GetRunning(); n > 0 {
 		line = append(line, segment{text: fmt.Sprintf("  %s running", countTasks(n))})
+	}
+	if n := tasks.GetStopped(); n > 0 {
+		line = append(line, segment{text: fmt.Sprintf("  %s stopped early", render.Count(n))})
 	}
 	if c.GetFailed() > 0 {
 		line = append(line, segment{text: fmt.Sprintf("  %s failed", render.Count(c.GetFailed())), paint: render.Style{Color: true}.Red})

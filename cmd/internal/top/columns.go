@@ -34,6 +34,13 @@ var taskColumns = []column{
 // savedColumn is there when some task has checkpoints.
 var savedColumn = column{title: "SAVED", min: 7, max: 7, rank: 10, right: true, key: noKey}
 
+// metricColumn is there when some task reports metrics.
+var metricColumn = column{title: "METRIC", min: 16, soft: 32, max: 48, rank: 6, key: noKey}
+
+func anyMetrics(tasks []*task) bool {
+	return slices.ContainsFunc(tasks, func(t *task) bool { return t.GetMetric() != nil })
+}
+
 func anyCheckpoints(tasks []*task) bool {
 	return slices.ContainsFunc(tasks, func(t *task) bool { return t.GetSaving() != nil })
 }

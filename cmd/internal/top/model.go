@@ -790,6 +790,9 @@ func (m *model) drawTaskList(p *painter, height int) {
 	if anyCheckpoints(m.tasks) {
 		columns = append(slices.Clip(columns), savedColumn)
 	}
+	if anyMetrics(m.tasks) {
+		columns = append(slices.Clip(columns), metricColumn)
+	}
 	widths := layout(columns, p.width-1, devices)
 	m.drawHeader(p, columns, widths, lower)
 	at := m.cursors[lower]
@@ -803,7 +806,7 @@ func (m *model) drawTaskList(p *painter, height int) {
 		}
 		on := i == at.at && m.pane == lower
 		m.beginRow(p, on)
-		m.drawTask(p, widths, m.tasks[i])
+		m.drawTask(p, columns, widths, m.tasks[i])
 		m.endRow(p, on)
 	}
 }
@@ -815,8 +818,12 @@ func (m *model) noTasksText() string {
 	return "no task is running"
 }
 
-func (m *model) drawTask(p *painter, widths []int, t *task) {
+func (m *model) drawTask(p *painter, columns []column, widths []int, t *task) {
 	drawCells(p, widths, func(i, w int) {
+		if columns[i] == metricColumn {
+			p.cell(render.Curve(t.GetMetric(), p.ascii), w, false, none)
+			return
+		}
 		switch i {
 		case 0:
 			p.cell(t.GetTask(), w, false, none)

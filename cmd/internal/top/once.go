@@ -87,6 +87,10 @@ func taskTable(d *digest, now time.Time) *render.Table {
 	if saves {
 		t.Header, t.Right = append(t.Header, savedColumn.title), append(t.Right, true)
 	}
+	metrics := anyMetrics(shown)
+	if metrics {
+		t.Header, t.Right = append(t.Header, metricColumn.title), append(t.Right, false)
+	}
 	for _, k := range shown {
 		memory := "-"
 		if k.memory >= 0 {
@@ -95,6 +99,9 @@ func taskTable(d *digest, now time.Time) *render.Table {
 		cells := []string{k.GetTask(), k.job, k.nodeName, taskTime(k, now), cpusUsed(k), memoryUsed(k), assignedGPUsText(k), k.loadMark() + percent(k.load), memory, idleText(k)}
 		if saves {
 			cells = append(cells, savedText(k, now))
+		}
+		if metrics {
+			cells = append(cells, render.Curve(k.GetMetric(), true))
 		}
 		t.Add(cells...)
 	}

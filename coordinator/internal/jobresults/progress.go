@@ -37,6 +37,8 @@ type Progress struct {
 	// InputsChanged is set if some tasks ran with other inputs than were
 	// submitted.
 	InputsChanged bool
+	// OtherStopRule is set if its tasks that were stopped early do not count as done.
+	OtherStopRule bool
 
 	// Done are the tasks that succeeded. InProgress are the tasks of a live job
 	// that have not ended.
@@ -71,6 +73,9 @@ func ReadProgress(ctx context.Context, eng request.Engine, jobs []*Progress, wit
 				}
 				for _, b := range p.blocks {
 					job.AddSucceeded(p.job.Done, b, !p.job.Foreign)
+					if p.job.OtherStopRule {
+						job.RemoveStoppedEarly(p.job.Done, b)
+					}
 					if p.job.InputsChanged {
 						job.AddChangedInput(p.job.Repeated, b)
 					}

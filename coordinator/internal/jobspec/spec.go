@@ -3,6 +3,7 @@
 package jobspec
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"math"
 	"path"
@@ -21,6 +22,8 @@ import (
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/internal/job/stoprule"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 )
 
 var (
@@ -197,6 +200,9 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 		return request.Invalid("metric.name %q must have 1 to %d bytes", request.Clip(m.GetName()), maxLabelKey)
 	case g != volleyv1.Goal_GOAL_MIN && g != volleyv1.Goal_GOAL_MAX:
 		return request.Invalid("metric.goal %s must be GOAL_MIN or GOAL_MAX", g)
+	}
+	if err := cmp.Or(metrichistory.CheckPattern(spec), stoprule.Check(spec)); err != nil {
+		return request.Invalid("%v", err)
 	}
 	return nil
 }

@@ -136,6 +136,7 @@ type earlierJob struct {
 	changes string
 	// keptDone is set if it was submitted with keep_done.
 	keptDone bool
+	counts *volleyv1.Counts
 	// summary changes whenever the results of the job do. It is nil unless the
 	// job has ended and the new one is a map with Map.data.
 	summary *volleyv1.Job
@@ -164,7 +165,7 @@ func (j *earlierJob) readLayout(ctx context.Context, blobs dataset.Blobs) (*shar
 // add merges a job that is older than all jobs added so far. With keepDone a
 // result counts even if its inputs had changed.
 func (e *earlierWork) add(j *earlierJob, keepDone bool) {
-	if j.Spec.GetCheckpoint() != nil && len(j.Blocks) > 0 && len(e.saved) < maxSources {
+	if j.Spec.GetCheckpoint() != nil && len(j.Blocks) > 0 && j.counts.GetSkipped() < j.Size && len(e.saved) < maxSources {
 		e.saved = append(e.saved, j.ID)
 	}
 	if keepDone {

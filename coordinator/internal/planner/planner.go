@@ -19,6 +19,7 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/internal/job/stoprule"
 )
 
 const (
@@ -238,8 +239,9 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 				Progress: jobresults.Progress{
 					ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.State() == succeeded,
 					Foreign: j.KeptDone && !now.keepDone, InputsChanged: j.HasChangedInput(),
+					OtherStopRule: stoprule.Of(j.Spec) != stoprule.Of(now.Spec),
 				},
-				facts: factsOf(st, j), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
+				facts: factsOf(st, j), counts: j.Counts(), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
 			}
 			if now.Set != nil && j.Terminal() {
 				e.summary = j.Proto()
@@ -267,7 +269,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live }); i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = request.FormatID(j.ID)
-		out.response.SameWork = j.program == now.program && len(j.verdict.Stale) == 0 && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
+		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
 			proto.Equal(submittedSpace(j.Spec), submittedSpace(now.Spec))
 	}
 	return jobs, nil

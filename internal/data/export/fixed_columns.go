@@ -139,6 +139,9 @@ func gpuCells(cells []value, g *volleyv1.GpuUsage, known bool) {
 
 // failureReason says why a row failed, most specific first.
 func failureReason(c *volleyv1.Child) string {
+	if c.Stopped != nil {
+		return render.EarlyStop(c.Stopped, "metric")
+	}
 	if c.State != volleyv1.JobState_JOB_STATE_FAILED {
 		return ""
 	}

@@ -54,7 +54,11 @@ func (s *schema) observe(c *volleyv1.Child) []cell {
 	if s.stateName == "" || c.State != s.state {
 		s.state, s.stateName = c.State, render.Enum(c.State)
 	}
-	s.cells = appendFixedCells(s.cells[:0], c, s.stateName, s.rows)
+	state := s.stateName
+	if c.Stopped != nil {
+		state = render.TaskState(c)
+	}
+	s.cells = appendFixedCells(s.cells[:0], c, state, s.rows)
 	s.fields = s.addDocument(&s.params, c.Params, s.fields)
 	s.members = s.addDocument(&s.outputs, c.Output, s.members)
 	if s.rows != Tasks {

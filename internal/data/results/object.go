@@ -343,6 +343,20 @@ func parseNumber(b []byte) (float64, bool) {
 	return f, err == nil && !math.IsInf(f, 0) && !math.IsNaN(f)
 }
 
+// EachNumber calls f with the column name of each value that Metric would accept, and with NaN for each that was lost.
+func (o *Object) EachNumber(f func(name string, v float64)) {
+	for i := range o.members {
+		m := &o.members[i]
+		if m.value.object != nil {
+			m.value.object.EachNumber(func(name string, v float64) { f(m.key+"."+name, v) })
+		} else if v, ok := parseNumber(m.value.json); ok {
+			f(m.key, v)
+		} else if m.value.lost {
+			f(m.key, math.NaN())
+		}
+	}
+}
+
 // Numbers returns the column names of the first numbers, up to most.
 func (o *Object) Numbers(most int) []string {
 	var names []string

@@ -166,6 +166,10 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "stop", typ: "asha | median | mapping", doc: "Stops tasks early whose metric is worse than that of the others: see docs/steering.md.",
+		example: "stop: asha", read: readStop,
+	},
+	{
 		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; among your own jobs, higher runs first.", example: "priority: 10",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			v, _ := d.integer(n, path, 0, 9999)
@@ -229,6 +233,10 @@ var metricFields = []field[*volleyv1.Metric]{
 		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) {
 			m.Goal, _ = oneOf(d, n, path, false, []string{"min", "max"}, []volleyv1.Goal{volleyv1.Goal_GOAL_MIN, volleyv1.Goal_GOAL_MAX})
 		},
+	},
+	{
+		key: "pattern", typ: "regular expression", doc: "Finds the number in the lines that a task prints: see docs/steering.md.", example: `pattern: 'val_loss=(\S+)'`,
+		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) { m.Pattern, _ = d.text(n, path) },
 	},
 }
 

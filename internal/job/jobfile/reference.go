@@ -40,6 +40,7 @@ func sections() []section {
 		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
 		{"metric", "", rowsOf(metricFields)},
+		{"stop", "`stop: asha` is short for `stop: {rule: asha}`.", rowsOf(stopFields)},
 		{"checkpoint", "", rowsOf(checkpointFields)},
 		{"sweep", "", rowsOf(sweepFields)},
 		{"sweep.params.NAME", "A list of values, one value, or a mapping with one of the forms log, float, int, range, repeat, values.", rowsOf(axisFields)},

@@ -9,6 +9,8 @@ import (
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/stoprule"
 )
 
 // specChecker checks the rules that span several keys, after each key has
@@ -26,6 +28,7 @@ func (c *specChecker) check() {
 	checkOneProgram(c.report, c.root, "")
 	c.checkVariablesUnique("env", "passEnv", "secrets")
 	c.checkCheckpoint()
+	c.checkPatternAndStop()
 	c.checkServe()
 	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && c.root.entry("image") == nil && !c.hasUnknownKeys {
 		c.errorf(c.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")
@@ -88,6 +91,15 @@ func (c *specChecker) checkVariablesUnique(keys ...string) {
 			}
 			seen[n.text] = key
 		}
+	}
+}
+
+func (c *specChecker) checkPatternAndStop() {
+	if err := metrichistory.CheckPattern(c.spec); err != nil {
+		c.errorf(c.root.get("metric").get("pattern"), "metric.pattern", "", "%v", err)
+	}
+	if err := stoprule.Check(c.spec); err != nil && c.spec.GetStop().GetMethod() != 0 { // an unknown rule has its error
+		c.errorf(c.root.entry("stop").key, "stop", "", "%v", err)
 	}
 }
 

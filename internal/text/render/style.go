@@ -45,3 +45,11 @@ func (s Style) State(st volleyv1.JobState) string {
 	}
 	return s.Dim(name)
 }
+
+// TaskState paints the name of a task's state.
+func (s Style) TaskState(c *volleyv1.Child) string {
+	if c.GetStopped() != nil {
+		return s.Dim(TaskState(c))
+	}
+	return s.State(c.GetState())
+}

@@ -76,6 +76,9 @@ func Exit(code int32) string {
 	return fmt.Sprintf("exit code %d", code)
 }
 
+// StoppedEarly is the status reason of a task that its job's stop rule has ended.
+const StoppedEarly = "Stopped early"
+
 // Revoked is the detail that a worker reports for a task that the coordinator stopped.
 const Revoked = "revoked by the coordinator"
 

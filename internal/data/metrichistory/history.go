@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package metrichistory
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/bits"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// MaxValues bounds the values of one metric.
+	MaxValues = 1000
+	// MaxMetrics bounds the metrics that Add accepts beside History.Main, and MaxName their names, in bytes.
+	MaxMetrics = 32
+	MaxName    = 128
+	// MaxStep is the largest step. Its 50 doublings, with 16 values each, fit into thinnedValues.
+	MaxStep = 1e15
+	// NoStep stands for the step after a metric's last.
+	NoStep = math.MaxUint64
+
+	// thinnedValues leaves room, so that a series is not thinned with every value.
+	thinnedValues = 800
+	// earlyBits: thinning keeps at least 2^earlyBits values in each doubling of the step. Curves change fastest
+	// at their start, and stop rules compare there.
+	earlyBits = 4
+)
+
+// Receiver is one of those who are sent the changes of a History.
+type Receiver int
+
+// The receivers.
+const (
+	Leader Receiver = iota
+	Journal
+	receivers
+)
+
+// History has the metrics of one task. The zero History is empty.
+type History struct {
+	// Main is the name of the job's metric, which comes first and always has room.
+	Main   string
+	series []*series
+}
+
+type series struct {
+	*volleyv1.MetricSeries
+	// changedFrom is the first step that each receiver lacks; NoStep: none.
+	changedFrom [receivers]uint64
+}
+
+// ToStep returns the step that a task means by a number.
+func ToStep(v float64) (uint64, error) {
+	if v < 0 || v > MaxStep || v != math.Trunc(v) {
+		return 0, errors.New("the step must be a whole number from 0 to 1e15")
+	}
+	return uint64(v), nil
+}
+
+// Add adds a value that a task has reported. The error tells its user what is lost.
+func (h *History) Add(name string, step uint64, value float64) (err error) {
+	s := h.find(name)
+	switch {
+	case s == nil && !h.isMain(name) && (len(h.series) >= MaxMetrics || len(name) > MaxName):
+		if step == NoStep {
+			return nil // probably results that are reported once
+		}
+		return fmt.Errorf("only the first %d metrics, with names of up to %d bytes, have a history", MaxMetrics, MaxName)
+	case s == nil:
+		s = h.addSeries(name, step == NoStep)
+	case step < LastStep(s.MetricSeries):
+		err = fmt.Errorf("the step of %q went back, and its later values have left the history: count steps from the start of the training", name)
+	}
+	if step == NoStep {
+		step = LastStep(s.MetricSeries) + 1
+	}
+	s.add(step, value)
+	return err
+}
+
+func (h *History) isMain(name string) bool { return name == h.Main || "metrics."+name == h.Main }
+
+func (h *History) find(name string) *series {
+	for _, s := range h.series {
+		if s.Name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+func (h *History) addSeries(name string, counted bool) *series {
+	s := &series{MetricSeries: &volleyv1.MetricSeries{Name: name, Counted: counted}}
+	h.series = append(h.series, s)
+	return s
+}
+
+// Merge adds what Encode has returned for the same attempt.
+func (h *History) Merge(encoded []byte) error {
+	var m volleyv1.MetricHistory
+	if err := proto.Unmarshal(encoded, &m); err != nil {
+		return fmt.Errorf("damaged history: %w", err)
+	}
+	for _, s := range m.GetSeries() {
+		if len(s.Steps) != len(s.Values) {
+			return fmt.Errorf("damaged history: %d steps with %d values", len(s.Steps), len(s.Values))
+		}
+		h.mergeSeries(s, 0)
+	}
+	return nil
+}
+
+// Continue adds the series of the task's next attempt. Values without steps are numbered on.
+func (h *History) Continue(next []*volleyv1.MetricSeries) {
+	for _, s := range next {
+		offset := uint64(0)
+		if before := h.find(s.Name); before != nil && s.Counted {
+			offset = LastStep(before.MetricSeries)
+		}
+		h.mergeSeries(s, offset)
+	}
+}
+
+func (h *History) mergeSeries(from *volleyv1.MetricSeries, offset uint64) {
+	const most = 2 * (MaxMetrics + 1) // from the socket and from the log
+	s := h.find(from.Name)
+	if s == nil {
+		if len(from.Steps) == 0 || len(h.series) >= most {
+			return
+		}
+		s = h.addSeries(from.Name, from.Counted)
+	}
+	for i, step := range from.Steps {
+		s.add(step+offset, from.Values[i])
+	}
+}
+
+// MainSeries returns the job's metric; nil: it has no value. It is valid until the History changes.
+func (h *History) MainSeries() *volleyv1.MetricSeries {
+	for _, s := range h.series {
+		if h.isMain(s.Name) {
+			return s.MetricSeries
+		}
+	}
+	return nil
+}
+
+// Series returns all metrics, the job's first. None is empty. They are valid until the History changes.
+func (h *History) Series() (list []*volleyv1.MetricSeries) {
+	for _, s := range h.series {
+		at := len(list)
+		if h.isMain(s.Name) {
+			at = 0
+		}
+		list = slices.Insert(list, at, s.MetricSeries)
+	}
+	return list
+}
+
+// TakeChanges returns a copy of what has changed since the last call for that receiver or, with whole, of all.
+func (h *History) TakeChanges(to Receiver, whole bool) (list []*volleyv1.MetricSeries) {
+	for _, s := range h.series {
+		at := 0
+		if !whole {
+			at, _ = slices.BinarySearch(s.Steps, s.changedFrom[to])
+		}
+		s.changedFrom[to] = NoStep
+		if at < len(s.Steps) {
+			list = append(list, &volleyv1.MetricSeries{Name: s.Name, Counted: s.Counted, Steps: slices.Clone(s.Steps[at:]), Values: slices.Clone(s.Values[at:])})
+		}
+	}
+	return list
+}
+
+func (s *series) add(step uint64, value float64) {
+	step = min(step, MaxStep)
+	at, _ := slices.BinarySearch(s.Steps, step)
+	s.Steps, s.Values = append(s.Steps[:at], step), append(s.Values[:at], value)
+	for to := range s.changedFrom {
+		s.changedFrom[to] = min(s.changedFrom[to], step)
+	}
+	if len(s.Steps) > MaxValues {
+		s.thin()
+	}
+}
+
+// thin keeps the last value, and the first in each range of 2^width steps, for the least width that leaves room.
+func (s *series) thin() {
+	for width := 1; len(s.Steps) > thinnedValues; width++ {
+		kept := 1
+		for i := 1; i < len(s.Steps); i++ {
+			shift := min(width, max(bits.Len64(s.Steps[i])-1-earlyBits, 0))
+			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i == len(s.Steps)-1 {
+				s.Steps[kept], s.Values[kept] = s.Steps[i], s.Values[i]
+				kept++
+			}
+		}
+		s.Steps, s.Values = s.Steps[:kept], s.Values[:kept]
+	}
+}
+
+// Encode returns series as a volleyv1.MetricHistory; nil if there are none.
+func Encode(list []*volleyv1.MetricSeries) []byte {
+	if len(list) == 0 {
+		return nil
+	}
+	b, _ := proto.Marshal(&volleyv1.MetricHistory{Series: list}) // fails only for names that are not UTF-8, which are repaired before
+	return b
+}
+
+// LastStep is 0 for a series without values.
+func LastStep(s *volleyv1.MetricSeries) uint64 {
+	if n := len(s.GetSteps()); n > 0 {
+		return s.Steps[n-1]
+	}
+	return 0
+}
+
+// Sample returns a copy of a series with at most that many values, evenly spread over its steps and with the
+// last. 0: all.
+func Sample(s *volleyv1.MetricSeries, most int) *volleyv1.MetricSeries {
+	if most == 0 || len(s.Steps) <= most {
+		return proto.CloneOf(s)
+	}
+	out := &volleyv1.MetricSeries{Name: s.Name, Counted: s.Counted}
+	last := LastStep(s)
+	for left := most - 1; left >= 0; left-- {
+		at, _ := slices.BinarySearch(s.Steps, last-(last-s.Steps[0])*uint64(left)/uint64(max(most-1, 1)))
+		if len(out.Steps) == 0 || s.Steps[at] > LastStep(out) {
+			out.Steps, out.Values = append(out.Steps, s.Steps[at]), append(out.Values, s.Values[at])
+		}
+	}
+	return out
+}

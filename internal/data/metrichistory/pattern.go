@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package metrichistory
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	stepGroup = "step"
+	// maxPattern and maxLine are in bytes. Longer lines are skipped.
+	maxPattern = 1024
+	maxLine    = 64 << 10
+)
+
+var (
+	terminalCodes = lazyregexp.New(`\x1b\[[0-9;?]*[A-Za-z]`)
+	// leadingNumber accepts "0.25]" and "0.25,acc=1", but not "0,25", "1/3" or "1.5k", which would be misread.
+	leadingNumber = lazyregexp.New(`(?i)^[\s'"]*([-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan|inf(?:inity)?))(?:$|\s|\W$|\W\D)`)
+)
+
+// Pattern is a compiled volleyv1.Metric.pattern.
+type Pattern struct {
+	re *regexp.Regexp
+	// names has the metric of each group, or stepGroup; empty: the group is not read.
+	names []string
+}
+
+// CheckPattern says why the metric.pattern of a job cannot work.
+func CheckPattern(spec *volleyv1.JobSpec) error {
+	if spec.GetMetric().GetPattern() == "" {
+		return nil
+	}
+	if spec.GetSpace().GetMap() != nil {
+		return errors.New("metric.pattern cannot tell which record of a map a line is about: report rows instead")
+	}
+	if _, err := CompilePattern(spec.GetMetric()); err != nil {
+		return fmt.Errorf("metric.pattern: %w", err)
+	}
+	return nil
+}
+
+// CompilePattern returns an error that can follow "metric.pattern: ".
+func CompilePattern(m *volleyv1.Metric) (*Pattern, error) {
+	if len(m.GetPattern()) > maxPattern {
+		return nil, fmt.Errorf("it has more than %d bytes", maxPattern)
+	}
+	re, err := regexp.Compile(m.GetPattern())
+	if err != nil {
+		return nil, err
+	}
+	p := &Pattern{re, slices.Clone(re.SubexpNames()[1:])}
+	switch unnamed := slices.Index(p.names, ""); {
+	case m.GetName() == stepGroup:
+		return nil, errors.New(`"step" is the name of the step: give the metric another`)
+	case len(p.names) > MaxMetrics:
+		return nil, fmt.Errorf("it has more than %d groups", MaxMetrics)
+	case slices.Contains(p.names, m.GetName()):
+	case unnamed < 0:
+		return nil, errors.New(`it needs a group for the value, as in 'loss=(\S+)'`)
+	case slices.Contains(p.names[unnamed+1:], ""):
+		return nil, errors.New(`it has several groups without a name: leave that of the value, and write the others as (?P<step>…), (?P<NAME>…) or (?:…)`)
+	default:
+		p.names[unnamed] = m.GetName()
+	}
+	return p, nil
+}
+
+// Finds reports whether the pattern has a group for that metric.
+func (p *Pattern) Finds(name string) bool { return name != stepGroup && slices.Contains(p.names, name) }
+
+// Scanner adds the values in one stream of a task's log to a History.
+type Scanner struct {
+	Pattern *Pattern
+	History *History
+	// Problem is the first reason why a value was lost, and NotNumber a metric that had other text. The
+	// second is common: "loss=mse" among the settings.
+	Problem   error
+	NotNumber string
+
+	line []byte // without its end so far; at most maxLine+1 bytes
+	// drawn has the groups of the last match if no newline has come since: a progress bar repeats them.
+	drawn []string
+}
+
+// Write takes the next part of the stream. It never fails.
+func (s *Scanner) Write(b []byte) (int, error) {
+	for rest := b; len(rest) > 0; {
+		end := bytes.IndexAny(rest, "\r\n")
+		if end < 0 {
+			s.appendToLine(rest)
+			break
+		}
+		s.appendToLine(rest[:end])
+		s.EndLine()
+		if rest[end] == '\n' {
+			s.drawn = nil
+		}
+		rest = rest[end+1:]
+	}
+	return len(b), nil
+}
+
+func (s *Scanner) appendToLine(b []byte) {
+	s.line = append(s.line, b[:min(len(b), maxLine+1-len(s.line))]...)
+}
+
+// EndLine reads what follows the last end of a line. Call it when the stream has ended.
+func (s *Scanner) EndLine() {
+	line := string(s.line)
+	s.line = s.line[:0]
+	if len(line) > maxLine {
+		return
+	}
+	if strings.Contains(line, "\x1b") {
+		line = terminalCodes.ReplaceAllString(line, "")
+	}
+	match := s.Pattern.re.FindStringSubmatch(line)
+	if match == nil || slices.Equal(match[1:], s.drawn) {
+		return
+	}
+	s.drawn = match[1:]
+	if err := s.addGroups(match[1:]); s.Problem == nil {
+		s.Problem = err
+	}
+}
+
+func (s *Scanner) addGroups(groups []string) (err error) {
+	step := uint64(NoStep)
+	for i, name := range s.Pattern.names {
+		if name == stepGroup && groups[i] != "" {
+			v, _ := parseNumber(groups[i])
+			if step, err = ToStep(v); err != nil {
+				return err
+			}
+		}
+	}
+	for i, name := range s.Pattern.names {
+		if name == "" || name == stepGroup || groups[i] == "" {
+			continue
+		}
+		if v, ok := parseNumber(groups[i]); !ok {
+			s.NotNumber = name
+		} else if lost := s.History.Add(name, step, v); lost != nil {
+			err = lost
+		}
+	}
+	return err
+}
+
+// parseNumber returns NaN for all that is not a finite number, and false for what is no number at all.
+func parseNumber(text string) (float64, bool) {
+	match := leadingNumber.FindStringSubmatch(text)
+	if match == nil {
+		return math.NaN(), false
+	}
+	v, err := strconv.ParseFloat(match[1], 64)
+	if err != nil || math.IsInf(v, 0) { // "-nan", or too large
+		v = math.NaN()
+	}
+	return v, true
+}

@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package stoprule decides which tasks of a sweep are stopped early. It is pure: values in, verdicts out.
+//
+// Both methods compare at fixed steps, the rungs. A task's first value at or after a rung is recorded there once,
+// and compared with those of the tasks that came before; nobody waits. ASHA is the stopping variant of asynchronous
+// successive halving. The rungs of the median rule lie a tenth apart, so that the cost of a task grows with the
+// logarithm of its steps.
+package stoprule

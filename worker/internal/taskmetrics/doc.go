@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package taskmetrics follows the metrics of running tasks: those that they write to their sockets, and those that
+// metric.pattern finds in their logs.
+//
+// A history leaves the worker on two ways. New values go to the leader's memory, for views and stop rules; a new
+// session gets all again. What must outlive the node goes with the worker's reports: the values up to each
+// checkpoint, and the thinned history at the end of the attempt.
+//
+// Logs are read from their files, so a slow pattern never holds a task up, and the next agent of an adopted task
+// finds the same values.
+package taskmetrics
