@@ -168,6 +168,7 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
+	$(LONG_TEST) ./examples/digits -run TestStopRulesSaveCompute -v -args -networks 120
 	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
 	$(LONG_TEST) ./coordinator/scheduler -run TestPreemptionKeepsItsRules -args -preemption-seeds 1000
 	$(LONG_TEST) ./coordinator/scheduler -run TestPoolsKeepTheirRules -args -pool-seeds 1000

@@ -42,54 +42,67 @@ func BenchmarkDispatch(b *testing.B) {
 }
 
 func dispatch(b *testing.B, workers int, tasks uint64) {
-	ctx, cancel := context.WithCancel(context.Background())
-	dir := b.TempDir()
-	log := slog.New(slog.DiscardHandler)
-	const token = "0123456789abcdef0123456789abcdef"
-	srv, err := coordinator.Open(ctx, coordinator.Config{DataDir: filepath.Join(dir, "c"), Listen: "127.0.0.1:0", Token: token, Logger: log})
+	srv := startCoordinator(b)
+	startNoopWorkers(b, srv, workers)
+	cl := client.New(srv.Conn())
+	for b.Loop() {
+		runNoopArray(b, cl, tasks)
+	}
+	b.ReportMetric(float64(tasks)*float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
+}
+
+const loopbackToken = "0123456789abcdef0123456789abcdef"
+
+func startCoordinator(b *testing.B) *coordinator.Server {
+	srv, err := coordinator.Open(b.Context(), coordinator.Config{DataDir: filepath.Join(b.TempDir(), "c"), Listen: "127.0.0.1:0", Token: loopbackToken, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer srv.Close()
-	done := make(chan error, workers)
+	b.Cleanup(func() { _ = srv.Close() })
+	return srv
+}
+
+func dialAsWorker(srv *coordinator.Server) (grpc.ClientConnInterface, io.Closer, error) {
+	conn, err := grpc.NewClient(srv.Addr(), append(worker.DialOptions(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(credential.PerRPC(loopbackToken)))...)
+	return conn, conn, err
+}
+
+// startWorker runs a worker until the benchmark ends.
+func startWorker(b *testing.B, srv *coordinator.Server, c worker.Config) {
+	c.DataDir, c.Logger = filepath.Join(b.TempDir(), "w"), slog.New(slog.DiscardHandler)
+	c.Dial = func(context.Context) (grpc.ClientConnInterface, io.Closer, error) { return dialAsWorker(srv) }
+	a, err := worker.New(c)
+	if err != nil {
+		b.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() { done <- a.Run(b.Context()) }()
+	b.Cleanup(func() {
+		if err := <-done; err != nil {
+			b.Error(err)
+		}
+	})
+}
+
+func startNoopWorkers(b *testing.B, srv *coordinator.Server, workers int) {
 	for n := range workers {
-		a, err := worker.New(worker.Config{
-			DataDir: filepath.Join(dir, fmt.Sprint("w", n)), Name: fmt.Sprint("w", n), Logger: log, Executor: noop{},
-			Capacity: &volleyv1.Resources{CpuMilli: 2000, MemoryBytes: 1 << 30},
-			Dial: func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
-				conn, err := grpc.NewClient(srv.Addr(), append(worker.DialOptions(),
-					grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(credential.PerRPC(token)))...)
-				return conn, conn, err
-			},
-		})
-		if err != nil {
-			b.Fatal(err)
-		}
-		go func() { done <- a.Run(ctx) }()
+		startWorker(b, srv, worker.Config{Name: fmt.Sprint("w", n), Executor: noop{}, Capacity: &volleyv1.Resources{CpuMilli: 2000, MemoryBytes: 1 << 30}})
 	}
-	defer func() {
-		cancel()
-		for range workers {
-			if err := <-done; err != nil {
-				b.Error(err)
-			}
-		}
-	}()
-	cl := client.New(srv.Conn())
+}
+
+func runNoopArray(b *testing.B, cl *client.Client, tasks uint64) {
 	spec := &volleyv1.JobSpec{Name: "noop", Command: []string{"/bin/true"}, Space: &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: tasks}}}
-	for b.Loop() {
-		r, err := cl.Submit(ctx, client.Submission{Spec: spec})
+	r, err := cl.Submit(b.Context(), client.Submission{Spec: spec})
+	if err != nil {
+		b.Fatal(err)
+	}
+	for job, err := range cl.Watch(b.Context(), r.GetJobId(), 100*time.Millisecond) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		for job, err := range cl.Watch(ctx, r.GetJobId(), 100*time.Millisecond) {
-			if err != nil {
-				b.Fatal(err)
-			}
-			if job.GetCounts().GetFailed() > 0 {
-				b.Fatalf("failed: %v", job)
-			}
+		if job.GetCounts().GetFailed() > 0 {
+			b.Fatalf("failed: %v", job)
 		}
 	}
-	b.ReportMetric(float64(tasks)*float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 }

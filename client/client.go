@@ -88,7 +88,7 @@ type Client struct {
 	outputs      volleyv1.OutputServiceClient
 	definitions  volleyv1.DefinitionServiceClient
 	tags         volleyv1.TagServiceClient
-	histories volleyv1.HistoryServiceClient
+	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
 	access       volleyv1.AuthServiceClient

@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -39,7 +40,6 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/wire"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 )
 
 // Server is a running coordinator.

@@ -24,9 +24,9 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/tasksample"
-	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 const (

@@ -19,11 +19,11 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/tasksample"
-	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 // execWait limits how long a program from another node waits for the rank beside which it is to run. All

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 )
 
 // clusterService serves the read-only calls about the cluster: nodes, devices,
@@ -20,7 +20,7 @@ type clusterService struct {
 
 	engine  Engine
 	workers Workers
-	live *livehistory.Store
+	live    *livehistory.Store
 	version string
 	started time.Time
 	// info and gossip may be nil, see Config.
@@ -151,9 +151,9 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 		return nil, err
 	}
 	type listed struct {
-		task   *volleyv1.RunningTask
-		worker uint32
-		ref    dispatch.TaskRef
+		task     *volleyv1.RunningTask
+		worker   uint32
+		ref      dispatch.TaskRef
 		readable *volleyv1.JobSpec // nil: the caller may not read the job
 	}
 	// Tasks with devices come first: among a hundred thousand tasks, these are

@@ -14,13 +14,13 @@ import (
 	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/internal/grower"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 )
 
 // Engine is what the API needs of the engine.

@@ -146,7 +146,9 @@ func (c *chunk) setTaskMetrics(k uint16, m taskMetrics) {
 	c.taskMetrics[k] = m
 }
 
-func (c *chunk) dropEarlyStop(k uint16) { c.setTaskMetrics(k, taskMetrics{parts: c.taskMetrics[k].parts}) }
+func (c *chunk) dropEarlyStop(k uint16) {
+	c.setTaskMetrics(k, taskMetrics{parts: c.taskMetrics[k].parts})
+}
 
 // addDeviceUse stores the GPU use of the attempt that has just ended.
 func (c *chunk) addDeviceUse(k uint16, u deviceUse) {

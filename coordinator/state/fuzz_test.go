@@ -115,7 +115,7 @@ func sharingSeed(f *testing.F, s *State) []byte {
 	keep := func(op *journalv1.KeepRoom) { add(&journalv1.Entry{Op: &journalv1.Entry_KeepRoom{KeepRoom: op}}) }
 
 	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-		NodeId: "shared", Name: "shared", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000}, KnowsQueuedLeases: true,
+		NodeId: "shared", Name: "shared", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000}, KnowsQueuedLeases: true, KnowsWrittenValues: true,
 	}}}})
 	worker := s.WorkerByNode("shared")
 	add(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 10}}}})
@@ -124,7 +124,7 @@ func sharingSeed(f *testing.F, s *State) []byte {
 	add(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "pooled", Pools: []string{"p", BuiltInPool}}}}})
 	add(&journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: GroupSubject("g").Proto(), WeightMicro: 2 * DefaultWeight}}})
 	add(&journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: &volleyv1.SharePolicy{HalfLifeMs: MinHalfLife, ReclaimPools: []string{"*"}}}})
-	array := grant(submit("bob", 3, &volleyv1.JobSpec{}), 3, 0)
+	array := grant(submit("bob", 3, &volleyv1.JobSpec{Stop: &volleyv1.StopRule{}}), 3, 0)
 	for _, of := range []Subject{UserSubject("bob"), GroupSubject("g"), QueueSubject("urgent")} {
 		add(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: &volleyv1.Quota{
 			Subject: of.Proto(), CpuMilli: proto.Uint64(4000), GpuMilli: proto.Uint64(1000), Tasks: proto.Uint64(4), Jobs: proto.Uint64(5),
@@ -134,11 +134,12 @@ func sharingSeed(f *testing.F, s *State) []byte {
 	grant(submit("bob", 1, &volleyv1.JobSpec{}), 1, holder)
 	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 		NodeId: "shared", Epoch: 1, Session: worker.Session,
-		Report: &volleyv1.Report{Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: array, Started: []uint64{0, 1}}}},
+		Report: &volleyv1.Report{Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: array, Started: []uint64{0, 1}, Histories: []*volleyv1.HistoryUpdate{{History: []byte("h")}}}}},
 	}}})
 	urgent := submit("ann", 1, &volleyv1.JobSpec{Queue: "urgent"})
 	multi := submit("ann", 2, &volleyv1.JobSpec{Queue: "urgent", MultiNode: &volleyv1.MultiNode{Nodes: 2}})
 	add(&journalv1.Entry{Op: &journalv1.Entry_Preempt{Preempt: &journalv1.Preempt{LeaseId: array, Index: proto.Uint64(0), ForJob: urgent}}})
+	add(&journalv1.Entry{Op: &journalv1.Entry_StopEarly{StopEarly: &journalv1.StopEarly{LeaseId: array, Comparison: &volleyv1.EarlyStop{Step: 1}}}})
 	keep(&journalv1.KeepRoom{
 		Job: urgent, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num, Count: 1}}, Lost: []*journalv1.LostWork{{Tasks: 1, TaskMs: 3000, CpuMilliMs: 3_000_000}},
 	})

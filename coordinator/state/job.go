@@ -83,11 +83,11 @@ type Job struct {
 
 // Best is the best task by the job's metric.
 type Best struct {
-	OK    bool
+	OK bool
 	// Stopped: it was stopped early, and ranks after the tasks that were not.
 	Stopped bool
-	Index uint64
-	Value float64
+	Index   uint64
+	Value   float64
 }
 
 // newJob returns the job of a submit that checkSubmit has accepted. None of its tasks is ready yet.

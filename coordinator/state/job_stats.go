@@ -13,10 +13,10 @@ import (
 type jobStats struct {
 	// stoppedEarly counts the succeeded tasks that the job's stop rule has ended.
 	stoppedEarly uint64
-	attempts uint64 // ended attempts
-	taskUS   uint64 // sum of their durations, in microseconds
-	stale    uint64 // results refused because their lease was lost
-	lostRuns uint64 // attempts lost with their worker
+	attempts     uint64 // ended attempts
+	taskUS       uint64 // sum of their durations, in microseconds
+	stale        uint64 // results refused because their lease was lost
+	lostRuns     uint64 // attempts lost with their worker
 
 	// countInterruptions turns on the fields up to cost. interruptions counts the attempts that
 	// were cut short with their machine or for another job; repeatedUS is the task time, in

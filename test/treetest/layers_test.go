@@ -353,7 +353,7 @@ var layers = []layer{
 		reason: "benchmarks may measure anything",
 	},
 	{
-		folder: "examples", tests: []string{"internal", "internal/job/jobfile"},
+		folder: "examples", tests: []string{"proto", "internal", "internal/job/jobfile"},
 		reason: "a user's program runs under volley and knows nothing of it",
 	},
 }

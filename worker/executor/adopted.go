@@ -6,10 +6,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/tasksocket"
-	"github.com/volley-batch/volley/worker/output"
 )
 
 // Adoption is what an earlier agent left under the supervisor.

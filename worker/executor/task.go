@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/peer"
@@ -22,7 +23,6 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
 	"github.com/volley-batch/volley/worker/tasksocket"
-	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 )
 
 // ErrStoppedBeforeStart is the error of a task that was stopped while it waited to start.

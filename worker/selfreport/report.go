@@ -3,13 +3,13 @@
 package selfreport
 
 import (
-	"encoding/json"
-	"math"
-	"encoding/base64"
 	"bytes"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,11 +17,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/text"
-	"github.com/volley-batch/volley/worker/taskfile"
-	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 const (

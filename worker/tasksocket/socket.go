@@ -19,12 +19,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/cluster/rsh"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/warm"
-	"github.com/volley-batch/volley/internal/data/metrichistory"
 )
 
 const (

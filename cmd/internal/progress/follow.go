@@ -66,7 +66,7 @@ type Follower struct {
 
 	wait          waitTracker
 	stall         stallTracker
-	curves curveCache
+	curves        curveCache
 	reportedKinds map[string]bool
 	best          *volleyv1.Child
 	// seenFailed is the number of failed tasks at the last fetch.

@@ -18,12 +18,12 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/internal/job/stoprule"
-	"github.com/volley-batch/volley/internal/data/metrichistory"
 )
 
 var (

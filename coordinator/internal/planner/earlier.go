@@ -136,7 +136,7 @@ type earlierJob struct {
 	changes string
 	// keptDone is set if it was submitted with keep_done.
 	keptDone bool
-	counts *volleyv1.Counts
+	counts   *volleyv1.Counts
 	// summary changes whenever the results of the job do. It is nil unless the
 	// job has ended and the new one is a map with Map.data.
 	summary *volleyv1.Job

@@ -18,6 +18,7 @@ import (
 func TestReferenceExamples(t *testing.T) {
 	t.Parallel()
 	const prog = "command: [prog]\n"
+	const ranked = "array: 3\nmetric: {name: x, goal: min}\n"
 	for _, s := range sections() {
 		for _, r := range s.rows {
 			var src string
@@ -30,8 +31,17 @@ func TestReferenceExamples(t *testing.T) {
 				if r.key == "map" || r.key == "sweep" {
 					src = strings.Replace(src, "[prog]", `[prog, "{index}"]`, 1)
 				}
+				if r.key == "stop" {
+					src += ranked
+				}
+			case "stop":
+				more := ", rule: asha"
+				if r.key == "rule" {
+					more = ""
+				}
+				src = fmt.Sprintf("%s%sstop: {%s%s}\n", prog, ranked, r.example, more)
 			case "resources", "metric", "retry", "checkpoint":
-				more := map[string]string{"name": ", goal: min", "goal": ", name: x", "rules": ", attempts: 2"}[r.key]
+				more := map[string]string{"name": ", goal: min", "goal": ", name: x", "pattern": ", name: x, goal: min", "rules": ", attempts: 2"}[r.key]
 				src = fmt.Sprintf("%s%s: {%s%s}\n", prog, s.path, r.example, more)
 				if r.key == "ranks" {
 					src += "multiNode: {nodes: 2}\n"
