@@ -40,12 +40,17 @@ var layers = []layer{
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/job/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
+	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
 	{
 		folder: "internal/data/dataset", allow: []string{"proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/definition", "internal/job/project", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/outputpaths", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/destination"},
+		reason: "the paths of outputs are the same for client, coordinator and worker",
+	},
+	{
+		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
@@ -139,7 +144,7 @@ var layers = []layer{
 		reason: "callers, ids and errors are the same for every call; it knows none of the calls",
 	},
 	{
-		folder: "coordinator/internal/points", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "coordinator/internal/points", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "points follow from a spec and its data; it knows no state",
 	},
 	{
@@ -251,6 +256,7 @@ var layers = []layer{
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
 	{folder: "worker/records", allow: []string{"proto", "sharding", "internal", "worker/taskfile"}, reason: "it follows the records of a task, and starts no process"},
+	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
 	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
 	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
@@ -265,7 +271,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"proto", "sharding", "internal", "internal/data/destination", "internal/job/outputpaths", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
@@ -300,7 +306,7 @@ var layers = []layer{
 		reason: "it holds coordinator and worker against each other from outside, as they are",
 	},
 	{
-		folder: "test/e2e", allow: []string{"proto", "internal", "client"}, tests: []string{"test/turntest"},
+		folder: "test/e2e", allow: []string{"proto", "internal", "coordinator/internal/jobresults", "client"}, tests: []string{"test/turntest"},
 		reason: "end-to-end tests see what a user sees: the binary and the client",
 	},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},

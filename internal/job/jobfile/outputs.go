@@ -46,7 +46,7 @@ func checkOutputTemplates(r *report, spec *volleyv1.JobSpec, sc scope, root *nod
 	sc.manyRecords = ""
 	c := newTemplateChecker(r, spec, sc)
 	check := func(n *node, path string, inSpec *string) {
-		c.checkTemplate(n, path, false)
+		c.checkTemplate(n, path, inVariable)
 		*inSpec, _ = sc.translate(*inSpec)
 	}
 	if to := n.get("to"); to != nil {
