@@ -76,6 +76,14 @@ func dottedName(n ast.Node) string {
 
 func (c *compiler) compileName(n ast.Node, name string) (evalFunc, kindSet, error) {
 	i, ok := c.scope.index[name]
+	if !ok && c.scope.declare != nil {
+		kinds, err := c.scope.declare(name)
+		if err != nil {
+			return nil, 0, c.fail(n, "%v", err)
+		}
+		i, ok = len(c.scope.kinds), true
+		c.scope.index[name], c.scope.kinds = i, append(c.scope.kinds, kinds)
+	}
 	if !ok {
 		return nil, 0, c.fail(n, "%s is not a parameter of the sweep (%s); strings are written in quotes",
 			clipText(name), clipText(strings.Join(c.scope.names, ", ")))

@@ -41,6 +41,8 @@ type scope struct {
 	names []string
 	index map[string]int
 	kinds []kindSet
+	// declare, if set, is asked for the kinds of each other name, which is then added.
+	declare func(name string) (kindSet, error)
 }
 
 // compileExpression returns the top-level alternatives of src: `a or b` is
@@ -94,6 +96,9 @@ func parseError(path, src string, err error) error {
 	if fe, ok := errors.AsType[*file.Error](err); ok {
 		e.Msg = "not an expression: " + fe.Message
 		e.Offset = byteOffset(src, fe.From)
+		if strings.Contains(fe.Message, `Operator("=")`) {
+			e.Msg += "; compare with =="
+		}
 		if strings.Contains(fe.Message, "token EOF") {
 			e.Msg, e.Offset = "not an expression: it ends too early", len(src)
 		}
