@@ -44,3 +44,12 @@ func resolveWithOwner(ctx context.Context, s *session, name string) (ref client.
 	}
 	return ref, jobs[0].GetJob(), nil
 }
+
+// describeWholeJob returns the job that an argument of the command verb names, with its specification.
+func describeWholeJob(ctx context.Context, a *app, s *session, verb, name string) (*volleyv1.JobDetail, error) {
+	ids, err := resolveJobIDs(ctx, s, a.err, verb, []string{name})
+	if err != nil {
+		return nil, err
+	}
+	return s.Job(ctx, client.Ref{ID: ids[0]})
+}

@@ -9,6 +9,8 @@ import (
 	"io"
 	"iter"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
@@ -22,8 +24,9 @@ import (
 )
 
 type resultsOptions struct {
+	queryOptions
 	file   string
-	sort   string
+	plot   string
 	limit  uint64
 	failed bool
 	dirs   bool
@@ -56,7 +59,7 @@ have a column for each member of an object, such as eval.loss.
 Without -o, the name of the --file gives the format; with .gz or .zst it is compressed.
 In CSV and TSV, a cell that a spreadsheet would run as a formula gets an apostrophe
 before it, unless --raw is given. For the table of another job, write --data-only.`,
-		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
+		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results train --by rate,depth --where 'depth > 2'\n  volley results train --plot sweep.svg\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -73,7 +76,9 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, parquet or xlsx")
 	f := c.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "write to this `file` instead of stdout")
-	f.StringVar(&o.sort, "sort", "index", "sort `order`: index, or metric (best first; omits tasks without a value)")
+	f.StringVar(&o.sort, "sort", "index", "sort by these `columns`, descending with - before one; metric: best first, without tasks that have no value")
+	o.addFlags(f)
+	f.StringVar(&o.plot, "plot", "", "draw the metric, or the column of --sort, into this SVG `file` instead of writing rows")
 	f.Uint64VarP(&o.limit, "limit", "n", 0, "write at most this many rows; 0: all")
 	f.BoolVar(&o.failed, "failed", false, "write only failed tasks, or failed and skipped records")
 	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
@@ -82,6 +87,7 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	f.BoolVar(&o.dataOnly, "data-only", false, "write only parameters and reported values, without index, state and times")
 	f.BoolVar(&o.raw, "raw", false, "write cells of CSV and TSV as they are, also those that look like formulas")
 	c.MarkFlagsMutuallyExclusive("records", "tasks")
+	c.MarkFlagsMutuallyExclusive("plot", "file")
 	return c
 }
 
@@ -125,14 +131,12 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 	if o.records && o.dirs {
 		return usagef("directories belong to tasks, not to records: use --dirs without --records")
 	}
-	req := &volleyv1.ListResultsRequest{Limit: o.limit}
-	switch o.sort {
-	case "index":
-		req.Order = volleyv1.ResultOrder_RESULT_ORDER_INDEX
-	case "metric":
+	if o.plot != "" && !strings.EqualFold(filepath.Ext(o.plot), ".svg") {
+		return usagef("--plot %q: the picture is SVG, so the name must end in .svg", o.plot)
+	}
+	req := &volleyv1.ListResultsRequest{Limit: o.limit, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX}
+	if o.sort == "metric" && len(o.by) == 0 {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
-	default:
-		return usagef("--sort %q: want index or metric", o.sort)
 	}
 	if o.failed {
 		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
@@ -144,13 +148,8 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		return usagef("-o %s is not text: name a file for it with --file, or use a pipe", format)
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, a.err, "results", []string{name})
-		if err != nil {
-			return err
-		}
-		req.JobId = ids[0]
 		// Read the job's state before the rows: tasks that end meanwhile may be missing from them.
-		d, err := s.Job(ctx, client.Ref{ID: ids[0]})
+		d, err := describeWholeJob(ctx, a, s, "results", name)
 		if err != nil {
 			return err
 		}
@@ -161,17 +160,34 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		if err != nil {
 			return err
 		}
-		req.Records = kind != export.Tasks
+		req.JobId, req.Records = d.Job.Id, kind != export.Tasks
 		var info export.Info
 		var parts splitTasks
+		opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
+		limit, needsTable := req.Limit, o.needsTable() || o.plot != ""
+		if needsTable {
+			req.Limit = 0
+		}
+		rows := s.Results(ctx, req)
+		if o.dirs {
+			rows = parts.watch(d, withWorkdirs(ctx, s, d, rows))
+		}
+		if needsTable {
+			t, err := o.loadTable(a, rows, kind, d.Job.GetMetric())
+			if err != nil {
+				return err
+			}
+			defer t.Close()
+			if o.plot != "" {
+				return writePlot(ctx, a, s, d.Job, t, o)
+			}
+			t.Limit(limit)
+			// Groups have no index and state. An empty table has no other columns.
+			rows, opts.DataOnly = t.Results(), (o.dataOnly || len(o.by) > 0) && t.Len() > 0
+		}
 		write := func(w io.Writer) error {
-			opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
 			if o.file == "" {
 				opts.Style, opts.Width = a.outStyle(), a.width(a.out)
-			}
-			rows := s.Results(ctx, req)
-			if o.dirs {
-				rows = parts.watch(d, withWorkdirs(ctx, s, d, rows))
 			}
 			info, err = export.Write(w, format, rows, opts)
 			return err
@@ -194,7 +210,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 				fmt.Fprintln(a.err, "if its run was killed, more may appear at the next `volley run`: the worker keeps the rows that it had not yet reported")
 			}
 		}
-		if o.sort == "metric" && !o.failed {
+		if req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC && !o.failed {
 			warnUnranked(ctx, a.err, s, d.Job, req.Records)
 		}
 		if format == export.Table && !o.records && !o.tasks && !o.dirs && hasShardsWithoutRows(d) {

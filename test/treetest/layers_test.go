@@ -53,6 +53,8 @@ var layers = []layer{
 		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
+	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
+	{folder: "cmd/internal/plot", allow: []string{"internal"}, reason: "numbers in, a picture out"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
@@ -348,7 +350,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd", allow: []string{
-			"proto", "sharding", "internal/...", "embedded", "bench/load",
+			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query", "cmd/internal/plot",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/submit",
 		},

@@ -156,3 +156,15 @@ func failureReason(c *volleyv1.Child) string {
 	}
 	return why.Plain(c.StatusReason)
 }
+
+// VisitFixedCells calls visit with each column that a row has whatever it reports, and its value as JSON, or "".
+func VisitFixedCells(c *volleyv1.Child, rows RowKind, visit func(name, value string)) {
+	var values [fixedSlots]string
+	for _, cell := range appendFixedCells(nil, c, render.TaskState(c), rows) {
+		values[cell.slot] = string(cell.value.appendJSON(nil))
+	}
+	before, after := fixedColumnsOf(&schema{rows: rows, gpu: lastGPU(c) != nil}, Options{Dirs: c.Workdir != ""})
+	for _, f := range append(before, after...) {
+		visit(f.column.name, values[f.slot])
+	}
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plot
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+)
+
+const (
+	// maxTicks is how many labels fit along an axis.
+	maxTicks = 7
+	// margin is the part of an axis that stays empty at each end.
+	margin = 0.06
+)
+
+// axis maps values to positions from 0 to 1.
+type axis struct {
+	name string
+	// low and high are the values at the margins.
+	low, high   float64
+	logarithmic bool
+	ticks       []tick
+}
+
+type tick struct {
+	value float64
+	label string
+}
+
+func (a axis) positionOf(v float64) float64 {
+	part := (v/2 - a.low/2) / (a.high/2 - a.low/2) // halves cannot overflow
+	if a.logarithmic {
+		part = (math.Log(v) - math.Log(a.low)) / (math.Log(a.high) - math.Log(a.low))
+	}
+	if math.IsNaN(part) { // the axis has one value
+		return 0.5
+	}
+	return margin + (1-2*margin)*part
+}
+
+func numberTick(v float64) tick { return tick{v, strconv.FormatFloat(v, 'g', 6, 64)} }
+
+// linearAxis has ticks at round numbers. There must be a value.
+func linearAxis(name string, values []float64) axis {
+	a := axis{name: name, low: slices.Min(values), high: slices.Max(values)}
+	least := a.high/(maxTicks-1) - a.low/(maxTicks-1)
+	if least <= 0 {
+		a.ticks = []tick{numberTick(a.low)}
+		return a
+	}
+	step := math.Pow(10, math.Floor(math.Log10(least)))
+	for _, factor := range []float64{2, 2.5, 2} { // to 2, 5 and 10 times the power
+		if step < least {
+			step *= factor
+		}
+	}
+	for i := range maxTicks {
+		if v := (math.Ceil(a.low/step-0.1) + float64(i)) * step; v <= a.high+step/10 {
+			a.ticks = append(a.ticks, numberTick(v))
+		}
+	}
+	return a
+}
+
+// numberAxis is logarithmic if the values span powers of ten, and most would crowd at the low end.
+func numberAxis(name string, values []float64) axis {
+	a := linearAxis(name, values)
+	median := slices.Sorted(slices.Values(values))[len(values)/2]
+	if a.low <= 0 || a.high < 20*a.low || median > a.high*0.35 {
+		return a
+	}
+	a.logarithmic, a.ticks = true, nil
+	first, last := math.Floor(math.Log10(a.low)), math.Ceil(math.Log10(a.high))
+	for power := first; power <= last; power += math.Ceil((last - first) / maxTicks) {
+		for _, factor := range []float64{1, 3} {
+			if v := factor * math.Pow(10, power); v >= a.low*0.95 && v <= a.high*1.05 && (factor == 1 || last-first <= 3) {
+				a.ticks = append(a.ticks, numberTick(v))
+			}
+		}
+	}
+	return a
+}
+
+// paramAxis returns the axis for the values of a parameter, and the number that stands for each. Text, and the
+// few values of a grid, get equal distances and a label each.
+func paramAxis(name string, texts []string) (axis, []float64) {
+	numbers, isNumeric := map[string]float64{}, true
+	for _, text := range texts {
+		v, err := strconv.ParseFloat(text, 64)
+		numbers[text], isNumeric = v, isNumeric && err == nil && isFinite(v)
+	}
+	distinct := slices.SortedFunc(maps.Keys(numbers), func(a, b string) int {
+		return cmp.Or(cmp.Compare(numbers[a], numbers[b]), cmp.Compare(a, b))
+	})
+	a := axis{name: name, high: float64(len(distinct) - 1)}
+	if isNumeric && len(distinct) > maxTicks {
+		a = numberAxis(name, slices.Collect(maps.Values(numbers)))
+	} else {
+		const maxLabels = 16
+		for i, text := range distinct {
+			label := cmp.Or(text, "none")
+			if isNumeric && len(text) > 8 {
+				label = strconv.FormatFloat(numbers[text], 'g', 3, 64)
+			}
+			numbers[text] = float64(i)
+			if i%(1+(len(distinct)-1)/maxLabels) == 0 {
+				a.ticks = append(a.ticks, tick{float64(i), label})
+			}
+		}
+	}
+	values := make([]float64, len(texts))
+	for i, text := range texts {
+		values[i] = numbers[text]
+	}
+	return a, values
+}
+
+func isFinite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }

@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package plot draws the trials of a sweep as one SVG picture: their curves, the metric by each parameter, and
+// parallel coordinates. A trial has the same colour in all of them, by its rank, so that one diverged trial does
+// not make all others look alike.
+//
+// The picture has no script, style sheet or font of its own, so that papers and converters take it as it is.
+// All names and values are escaped.
+package plot

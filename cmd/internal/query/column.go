@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Column is a column of a Table.
+type Column struct {
+	// key is unique: the name of a fixed column, or a path after paramPrefix or outputPrefix.
+	key string
+	// examples has one value of each kind.
+	examples []sharding.Value
+	// kindsSeen has the kinds of examples.
+	kindsSeen []cellKind
+}
+
+type cellKind struct {
+	kind   sharding.Kind
+	quoted bool
+}
+
+// Name is what the program or the job file calls the column.
+func (c *Column) Name() string {
+	for _, prefix := range []string{paramPrefix, metricsPrefix, outputPrefix} {
+		if name, ok := strings.CutPrefix(c.key, prefix); ok {
+			return name
+		}
+	}
+	return c.key
+}
+
+func (c *Column) noteKind(cell Cell) {
+	kind := cellKind{cell.toValue().Kind(), cell.isString()}
+	if cell != "" && !slices.Contains(c.kindsSeen, kind) {
+		c.kindsSeen = append(c.kindsSeen, kind)
+		c.examples = append(c.examples, Cell(strings.Clone(string(cell))).toValue())
+	}
+}
+
+// isMeasurement reports whether the column has numbers or truth values that are no text.
+func (c *Column) isMeasurement() bool {
+	return slices.ContainsFunc(c.kindsSeen, func(k cellKind) bool { return k.kind != sharding.KindString && !k.quoted })
+}
+
+// aliasOf is how a condition writes a name such as "val/loss".
+func aliasOf(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) {
+			return r
+		}
+		return '_'
+	}, name)
+}

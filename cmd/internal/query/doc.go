@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package query filters, sorts, groups and compares the results of jobs. What it makes are again results, so
+// package export writes them in any format, and a plot shows them.
+//
+// Names and types of columns are known only after the last row, and a misspelt name must be an error instead
+// of an empty answer. So a Table reads all rows once, into a temporary file. Memory then grows with the number
+// of rows and with the keys that are sorted or grouped by, not with the rest of a row, such as an embedding.
+//
+// Nothing here is safe for concurrent use.
+package query

@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// MetricName stands for the column of the job's metric.
+const MetricName = "metric"
+
+// Table has the results of a job, or what was made of them. It must be closed.
+type Table struct {
+	kind   export.RowKind
+	metric *volleyv1.Metric
+	// derived: the rows are groups or pairs, which have no index, state or times.
+	derived bool
+	columns []*Column
+	byKey   map[string]*Column
+	file    *os.File
+	// places has the rows that are left, in their order.
+	places []place
+}
+
+// place is where a row is in the file, in bytes.
+type place struct{ offset, size int64 }
+
+// Load reads all results. metric is that of their job, or nil.
+func Load(results iter.Seq2[*volleyv1.Child, error], kind export.RowKind, metric *volleyv1.Metric) (*Table, error) {
+	return fillTable(&Table{kind: kind, metric: metric}, results)
+}
+
+func fillTable(t *Table, results iter.Seq2[*volleyv1.Child, error]) (_ *Table, err error) {
+	if t.file, err = os.CreateTemp("", "volley-results-*"); err != nil {
+		return nil, fmt.Errorf("spool results: %w", err)
+	}
+	os.Remove(t.file.Name()) // so that nothing is left behind however the process ends
+	if err := t.addRows(results); err != nil {
+		t.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+func (t *Table) addRows(results iter.Seq2[*volleyv1.Child, error]) error {
+	t.byKey = map[string]*Column{}
+	w, offset := bufio.NewWriterSize(t.file, 256<<10), int64(0)
+	for c, err := range results {
+		if err != nil {
+			return err
+		}
+		encoded, err := proto.Marshal(c)
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(encoded); err != nil {
+			break // Flush returns it
+		}
+		t.places = append(t.places, place{offset, int64(len(encoded))})
+		offset += int64(len(encoded))
+		t.visitCells(c, func(key string, cell Cell) {
+			if t.byKey[key] == nil {
+				t.byKey[key] = &Column{key: key}
+				t.columns = append(t.columns, t.byKey[key])
+			}
+			t.byKey[key].noteKind(cell)
+		})
+	}
+	if err := w.Flush(); err != nil {
+		return fmt.Errorf("spool results: %w", err)
+	}
+	return nil
+}
+
+// visitCells calls visit with the key and the cell of each column that a row has.
+func (t *Table) visitCells(c *volleyv1.Child, visit func(key string, cell Cell)) {
+	visitMembers(paramPrefix, c.GetParams(), 0, visit)
+	visitMembers(outputPrefix, c.GetOutput(), 0, visit)
+	if !t.derived {
+		export.VisitFixedCells(c, t.kind, func(name, value string) { visit(name, Cell(value)) })
+	}
+}
+
+// Close frees the temporary file.
+func (t *Table) Close() { t.file.Close() }
+
+// Len is the number of rows.
+func (t *Table) Len() int { return len(t.places) }
+
+func (t *Table) resultAt(i int) (*volleyv1.Child, error) {
+	c, encoded := &volleyv1.Child{}, make([]byte, t.places[i].size)
+	if _, err := t.file.ReadAt(encoded, t.places[i].offset); err != nil {
+		return nil, fmt.Errorf("read spooled results: %w", err)
+	}
+	return c, proto.Unmarshal(encoded, c)
+}
+
+// Row returns the row at a position below Len.
+func (t *Table) Row(i int) (Row, error) {
+	c, err := t.resultAt(i)
+	if err != nil {
+		return Row{}, err
+	}
+	r := Row{c, map[*Column]Cell{}}
+	t.visitCells(c, func(key string, cell Cell) {
+		if cell != "" {
+			r.cells[t.byKey[key]] = cell
+		}
+	})
+	return r, nil
+}
+
+func (t *Table) visitRows(visit func(i int, r Row)) error {
+	for i := range t.places {
+		r, err := t.Row(i)
+		if err != nil {
+			return err
+		}
+		visit(i, r)
+	}
+	return nil
+}
+
+// Results returns the rows for package export.
+func (t *Table) Results() iter.Seq2[*volleyv1.Child, error] {
+	return func(yield func(*volleyv1.Child, error) bool) {
+		for i := range t.places {
+			if !yield(t.resultAt(i)) {
+				return
+			}
+		}
+	}
+}
+
+// Params returns the columns of parameters, or of the fields of records.
+func (t *Table) Params() []*Column { return t.columnsWithPrefix(paramPrefix) }
+
+func (t *Table) columnsWithPrefix(prefix string) []*Column {
+	return slices.DeleteFunc(slices.Clone(t.columns), func(c *Column) bool { return !strings.HasPrefix(c.key, prefix) })
+}
+
+// reportedColumns returns the columns of reported values, that of the metric first.
+func (t *Table) reportedColumns() []*Column {
+	list := t.columnsWithPrefix(outputPrefix)
+	if at := slices.Index(list, t.Metric()); at > 0 {
+		list = slices.Concat(list[at:at+1], list[:at], list[at+1:])
+	}
+	return list
+}
+
+// Metric returns the column of the job's metric; nil: there is none.
+func (t *Table) Metric() *Column {
+	if t.metric == nil {
+		return nil
+	}
+	return t.reportedColumn(t.metric.GetName())
+}
+
+func (t *Table) reportedColumn(name string) *Column {
+	return cmp.Or(t.byKey[outputPrefix+name], t.byKey[metricsPrefix+name], t.byKey[outputPrefix+strings.TrimPrefix(name, "metrics.")+meanSuffix])
+}
+
+// SpreadOf returns the column with the standard deviation for one of means, or nil.
+func (t *Table) SpreadOf(mean *Column) *Column {
+	return t.byKey[strings.TrimSuffix(mean.key, meanSuffix)+spreadSuffix]
+}
+
+// Column finds a column by its heading in `volley results`, or by a shorter name that means nothing else.
+func (t *Table) Column(name string) (*Column, error) {
+	if c := cmp.Or(t.byKey[name], t.byKey[paramPrefix+name], t.reportedColumn(name)); c != nil {
+		return c, nil
+	}
+	var names []string
+	for _, c := range t.columns {
+		if aliasOf(c.Name()) == aliasOf(name) {
+			return c, nil
+		}
+		names = append(names, c.Name())
+	}
+	switch {
+	case name == MetricName, name == t.metric.GetName() && name != "":
+		return t.requireMetric()
+	case t.Len() == 0: // nothing tells a right name from a wrong one
+		return &Column{key: name}, nil
+	}
+	return nil, fmt.Errorf("there is no column %q, only %s", name, render.Truncate(strings.Join(names, ", "), 300))
+}
+
+// requireMetric returns an empty column for a metric that nobody has reported yet.
+func (t *Table) requireMetric() (*Column, error) {
+	if t.metric == nil {
+		return nil, errors.New("the job has no `metric`: name a column")
+	}
+	return cmp.Or(t.Metric(), &Column{key: outputPrefix + t.metric.GetName()}), nil
+}
+
+// Where keeps the rows of which a condition is true. If there is none, hint has examples of what it compares.
+func (t *Table) Where(condition string) (hint string, err error) {
+	var used []*Column
+	var examples []string
+	compiled, err := sharding.CompileCondition("--where", condition, func(name string) ([]sharding.Value, error) {
+		c, err := t.Column(name)
+		if err != nil {
+			return nil, fmt.Errorf("%w; strings are written in quotes", err)
+		}
+		used = append(used, c)
+		if len(c.examples) > 0 {
+			examples = append(examples, name+" has values such as "+render.Truncate(string(c.examples[0].AppendJSON(nil)), 40))
+		}
+		return c.examples, nil
+	})
+	if err != nil {
+		return "", err
+	}
+	var kept []place
+	values := make([]sharding.Value, len(used))
+	err = t.visitRows(func(i int, r Row) {
+		for n, c := range used {
+			values[n] = r.Cell(c).toValue()
+		}
+		if compiled.Holds(values) {
+			kept = append(kept, t.places[i])
+		}
+	})
+	t.places = kept
+	if len(kept) == 0 {
+		hint = render.Clean(strings.Join(append([]string{"no row matches"}, examples...), "; "))
+	}
+	return hint, err
+}
+
+// SortColumn reads one key of Sort.
+func (t *Table) SortColumn(key string) (c *Column, descending bool, err error) {
+	name, descending := strings.CutPrefix(strings.TrimSpace(key), "-")
+	if name == MetricName && t.metric != nil {
+		c, err = t.requireMetric()
+		return c, descending != (t.metric.GetGoal() == volleyv1.Goal_GOAL_MAX), err
+	}
+	c, err = t.Column(name)
+	return c, descending, err
+}
+
+// Sort orders the rows by columns: ascending, or with "-" before the name descending; by MetricName the best
+// complete row first. In both directions numbers come before text, and that before empty cells.
+func (t *Table) Sort(keys ...string) error {
+	for _, key := range slices.Backward(keys) {
+		column, descending, err := t.SortColumn(key)
+		if err != nil {
+			return err
+		}
+		list := make([]sortedRow, t.Len())
+		if err := t.visitRows(func(i int, r Row) {
+			list[i] = newSortedRow(t.places[i], i, r.Cell(column))
+			if key == MetricName && !r.IsComplete() {
+				list[i].class = max(list[i].class, unfinishedClass)
+			}
+		}); err != nil {
+			return err
+		}
+		slices.SortFunc(list, func(a, b sortedRow) int { return compareSortedRows(a, b, descending) })
+		for i, row := range list {
+			t.places[i] = row.place
+		}
+	}
+	return nil
+}
+
+// Limit keeps the first n rows; 0: all.
+func (t *Table) Limit(n uint64) {
+	if n > 0 {
+		t.places = t.places[:min(n, uint64(t.Len()))]
+	}
+}

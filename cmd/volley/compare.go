@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/query"
+	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func newCompareCommand(a *app) *cobra.Command {
+	o := queryOptions{sort: "index"}
+	c := &cobra.Command{
+		Use:   "compare JOB JOB",
+		Short: "Show how two jobs and their results differ",
+		Long: `Show how two jobs differ in command, environment, image and files, and then the rows
+whose results differ: each value in both jobs, and for a number the second minus the first.
+
+Rows are paired by the parameters or fields that both jobs have, and without any by
+index. --where and --by apply to each job first, as in volley results.
+With -o, only the rows go to stdout.`,
+		Example:           "  volley compare 3 4\n  volley compare baseline augmented --by rate\n  volley compare 7 8 -o csv > changed-labels.csv",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeJob(a, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			format, err := export.ParseFormat(a.output)
+			if err != nil || format.IsBinary() {
+				return usagef("-o %q: want table, json, yaml, csv, tsv or jsonl", a.output)
+			}
+			return a.withSession(cmd.Context(), func(s *session) error { return runCompare(cmd.Context(), a, s, args, format, o) })
+		},
+	}
+	a.outputFlag(c, "table", "table, json, yaml, csv, tsv or jsonl")
+	o.addFlags(c.Flags())
+	return c
+}
+
+func runCompare(ctx context.Context, a *app, s *session, names []string, format export.Format, o queryOptions) error {
+	first, firstRows, err := loadForComparison(ctx, a, s, names[0], o)
+	if err != nil {
+		return err
+	}
+	defer firstRows.Close()
+	second, secondRows, err := loadForComparison(ctx, a, s, names[1], o)
+	if err != nil {
+		return err
+	}
+	defer secondRows.Close()
+	ids := [2]string{first.Job.Id, second.Job.Id}
+	if ids[0] == ids[1] {
+		return usagef("both are job %s: a name means the newest job, and `volley ls` has the ids of the others", ids[0])
+	}
+	notes := a.err
+	if format == export.Table {
+		notes = a.out
+	}
+	if err := printJobDifferences(a, notes, first, second); err != nil {
+		return err
+	}
+	c, err := query.Compare(firstRows, secondRows)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(notes, "\nrows: %s different, %s the same, %s only in job %s, %s only in job %s\n",
+		render.Count(c.Different()), render.Count(c.Same), render.Count(c.Unpaired[0]), ids[0], render.Count(c.Unpaired[1]), ids[1])
+	if c.Different() == 0 {
+		if format == export.JSON || format == export.YAML {
+			fmt.Fprintln(a.out, "[]")
+		}
+		return nil
+	}
+	info, err := export.Write(a.out, format, c.Differences(ids), export.Options{DataOnly: true, Style: a.outStyle(), Width: a.width(a.out)})
+	noteChangesOfExport(a.err, info)
+	return err
+}
+
+func loadForComparison(ctx context.Context, a *app, s *session, name string, o queryOptions) (*volleyv1.JobDetail, *query.Table, error) {
+	d, err := describeWholeJob(ctx, a, s, "compare", name)
+	if err != nil {
+		return nil, nil, err
+	}
+	kind, err := rowKind(resultsOptions{}, d)
+	if err = cmp.Or(checkMayRead(d.Job), err); err != nil {
+		return nil, nil, err
+	}
+	rows := s.Results(ctx, &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks})
+	t, err := o.loadTable(a, rows, kind, d.Job.GetMetric())
+	if err != nil {
+		return nil, nil, fmt.Errorf("job %s: %w", d.Job.Id, err)
+	}
+	return d, t, nil
+}
+
+// printJobDifferences prints how far each job is, and the first of their settings that differ.
+func printJobDifferences(a *app, w io.Writer, first, second *volleyv1.JobDetail) error {
+	const maxLines = 30
+	t := render.Table{Header: []string{"JOB", first.Job.Id, second.Job.Id}, Style: a.style(w)}
+	t.Add("name", first.Job.Name, second.Job.Name)
+	t.Add("progress", progress.Succeeded(first.Job), progress.Succeeded(second.Job))
+	before, after := comparedSettings(first), comparedSettings(second)
+	differing := maps.Clone(before)
+	maps.Copy(differing, after)
+	maps.DeleteFunc(differing, func(name, _ string) bool { return before[name] == after[name] })
+	for i, name := range slices.Sorted(maps.Keys(differing)) {
+		if i == maxLines {
+			t.Add(fmt.Sprintf("and %d more", len(differing)-i))
+			break
+		}
+		t.Add(name, excerptOfDifference(before[name], after[name]), excerptOfDifference(after[name], before[name]))
+	}
+	return t.Write(w)
+}
+
+// excerptOfDifference shortens a long text around the first character in which it differs from the other.
+func excerptOfDifference(text, other string) string {
+	const width, lead = 50, 15
+	mine, theirs, same := []rune(text), []rune(other), 0
+	for same < min(len(mine), len(theirs)) && mine[same] == theirs[same] {
+		same++
+	}
+	if same > lead && max(len(mine), len(theirs)) > width {
+		text = "…" + string(mine[same-lead:])
+	}
+	return render.Truncate(render.Clean(cmp.Or(text, "-")), width)
+}
+
+// comparedSettings returns what a job's results are computed from, by name, and its best value.
+func comparedSettings(d *volleyv1.JobDetail) map[string]string {
+	spec := d.GetSpec()
+	settings := map[string]string{
+		"command":       cmp.Or(strings.TrimSpace(spec.GetRun()), strings.Join(spec.GetCommand(), " ")),
+		"commit":        fmt.Sprintf("%.12s", spec.GetProvenance().GetGitCommit()),
+		"reuse.version": spec.GetProvenance().GetVersion(),
+	}
+	if best := d.Job.GetBest(); best != nil {
+		settings["best "+d.Job.GetMetric().GetName()] = fmt.Sprintf("%s (index %d)", render.Number(best.GetValue()), best.GetIndex())
+	}
+	if image := spec.GetContainer().GetImage(); image != nil {
+		settings["container image"] = fmt.Sprintf("%s %.19s", image.GetName(), image.GetDigest())
+	}
+	for _, v := range spec.GetEnv() {
+		settings["env "+v.GetName()] = v.GetValue()
+	}
+	for _, watched := range spec.GetProvenance().GetWatched() {
+		if !watched.GetMayWrite() && !slices.Contains(spec.GetProvenance().GetOutputs(), watched.GetPath()) {
+			settings["file "+watched.GetPath()] = fmt.Sprintf("%.4x", watched.GetDigest())
+		}
+	}
+	for _, input := range spec.GetInputs() {
+		settings["file "+input.GetPath()] = fmt.Sprintf("%.4x", cmp.Or(string(input.GetIdentity()), string(input.GetDigest())))
+	}
+	return settings
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/outfile"
+	"github.com/volley-batch/volley/cmd/internal/plot"
+	"github.com/volley-batch/volley/cmd/internal/query"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// maxPlotted is how many rows a plot has, and maxCurves how many of them get a curve. More would hide each other.
+	maxPlotted = 2000
+	maxCurves  = 200
+)
+
+// writePlot draws the rows of t. The value that is drawn is the one that they are sorted by, or else the job's metric.
+func writePlot(ctx context.Context, a *app, s *session, job *volleyv1.Job, t *query.Table, o resultsOptions) error {
+	key, _, _ := strings.Cut(o.sort, ",")
+	if key == "index" {
+		key = query.MetricName
+	}
+	column, _, err := t.SortColumn(key)
+	if err != nil {
+		return errors.New("--plot: the job has no `metric`: name the value to draw, as in --sort loss or --sort -accuracy")
+	}
+	if err := t.Sort(key); err != nil {
+		return err
+	}
+	t.Limit(o.limit)
+	sweep, indexes, err := sweepOfTable(t, column)
+	if err != nil {
+		return err
+	}
+	sweep.Title = fmt.Sprintf("%s (job %s)", job.GetName(), job.GetId())
+	if len(o.by) == 0 && job.GetRecords() == nil {
+		if err := addCurves(ctx, s, job, sweep, indexes); err != nil {
+			return err
+		}
+	}
+	if err := outfile.Write(o.plot, func(w io.Writer) error { return plot.Write(w, sweep) }); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.err, "%s of %s drawn in %s\n", render.Count(len(indexes)), render.Plural(t.Len(), "row"), o.plot)
+	return nil
+}
+
+// sweepOfTable returns the rows that have a number in column, and their indexes. Of too many it takes every nth.
+func sweepOfTable(t *query.Table, column *query.Column) (sweep plot.Sweep, indexes []uint64, err error) {
+	sweep.Metric = column.Name()
+	params := t.Params()
+	for _, p := range params {
+		sweep.Params = append(sweep.Params, p.Name())
+	}
+	if len(params) == 0 {
+		sweep.Params = []string{"index"}
+	}
+	for i := 0; i < t.Len(); i += 1 + (t.Len()-1)/maxPlotted {
+		row, err := t.Row(i)
+		if err != nil {
+			return sweep, nil, err
+		}
+		value, isNumber := row.Cell(column).Number()
+		if !isNumber {
+			break // they are sorted
+		}
+		trial := plot.Trial{Value: value, Unfinished: !row.IsComplete()}
+		trial.Spread, _ = row.Cell(t.SpreadOf(column)).Number()
+		for _, p := range params {
+			trial.Params = append(trial.Params, row.Cell(p).Text())
+		}
+		if len(params) == 0 {
+			trial.Params = []string{fmt.Sprint(row.GetIndex())}
+		}
+		sweep.Trials, indexes = append(sweep.Trials, trial), append(indexes, row.GetIndex())
+	}
+	if len(indexes) == 0 {
+		return sweep, nil, fmt.Errorf("--plot: no row has a number for %s", render.Clean(sweep.Metric))
+	}
+	return sweep, indexes, nil
+}
+
+// addCurves gives trials the history of the value that is drawn. indexes has the task of each.
+func addCurves(ctx context.Context, s *session, job *volleyv1.Job, sweep plot.Sweep, indexes []uint64) error {
+	const maxValues = 300
+	for i := 0; i < len(indexes); i += 1 + (len(indexes)-1)/maxCurves {
+		for h, err := range s.Histories(ctx, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(job, indexes[i]).String(), MaxValues: maxValues}) {
+			if err != nil && status.Code(err) != codes.Unimplemented { // an older coordinator has no histories
+				return err
+			}
+			for _, series := range h.GetSeries() {
+				if series.GetName() == sweep.Metric {
+					sweep.Trials[i].Curve = curveOf(series)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func curveOf(series *volleyv1.MetricSeries) (curve []plot.Point) {
+	for i, step := range series.GetSteps() {
+		if !math.IsNaN(series.Values[i]) {
+			curve = append(curve, plot.Point{X: float64(step), Y: series.Values[i]})
+		}
+	}
+	return curve
+}
