@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,24 +21,36 @@ import (
 
 func newCancelCommand(a *app) *cobra.Command {
 	var terminate bool
-	var reason string
+	var reason, where string
 	c := &cobra.Command{
-		Use:   "cancel JOB...",
-		Short: "Cancel jobs",
+		Use:   "cancel JOB[:INDEXES]...",
+		Short: "Cancel jobs, or some of their tasks",
 		Long: `Cancel jobs. Tasks that have not started fail. Running tasks finish, unless
 --terminate stops them: SIGTERM, then SIGKILL after the job's grace period.
 
+Tasks that are named by index (3:7, 3:10-19,25, 3:100-) or by --where are stopped
+even if they run, and the others go on. The condition is one of volley results,
+and sees the latest values of running tasks.
+
 A name means the newest job of that name. To cancel many, list them with volley ls.`,
 		Example: "  volley cancel 3 --terminate --reason 'wrong data set'\n" +
+			"  volley cancel train:7\n  volley cancel train --where 'loss > 10 or rate == 0.3'\n" +
 			"  volley cancel $(volley ls --user me --name 'sweep*' --limit 0 -o name)",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("where") && where == "" {
+				return usagef("--where is empty: leave it out to cancel the whole job")
+			}
+			if where != "" || strings.Contains(strings.Join(args, " "), ":") {
+				return runCancelTasks(cmd.Context(), a, args, where, reason)
+			}
 			return runCancel(cmd.Context(), a, args, terminate, reason)
 		},
 	}
 	c.Flags().BoolVar(&terminate, "terminate", false, "stop running tasks too")
 	c.Flags().StringVar(&reason, "reason", "", "`text` to record as the tasks' status reason")
+	c.Flags().StringVar(&where, "where", "", "stop only the tasks of which this `condition` is true")
 	return c
 }
 
