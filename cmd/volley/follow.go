@@ -105,6 +105,13 @@ func followUntilDisconnect(ctx context.Context, s *session, id string, f followO
 	if s.embedded != nil {
 		p.WorkRoot = s.embedded.WorkRoot()
 	}
+	p.Alarm = func(ctx context.Context, job *volleyv1.Job) string {
+		e, _ := s.Explain(ctx, client.Ref{ID: id}) // the watch reports a lasting error
+		return progress.Alarm(progress.Report{
+			Job: job, Style: f.style, Failures: e.GetFailures(),
+			LastLines: readLastLines(ctx, s, job, e.GetFailures()), FailedRecords: firstFailedRecords(ctx, s, job),
+		})
+	}
 	printed := func(bool) {}
 	if f.output != nil {
 		printed = f.output.Start(ctx, s.Client, id)

@@ -97,6 +97,9 @@ func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r 
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
 	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
+	if ref.String() == ref.ID {
+		fmt.Fprint(a.out, progress.Alarm(r))
+	}
 	if err := progress.Remarks(a.out, r); err != nil {
 		return err
 	}

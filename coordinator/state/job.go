@@ -154,7 +154,7 @@ func (j *Job) allSucceeded() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
-	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows()
+	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows() && !hasTooManyFailedRecords(j, j.taskSucceeded)
 }
 
 // Counts of the tasks by state.
@@ -1019,7 +1019,7 @@ func (j *Job) statusReason() string {
 	switch {
 	case j.multiNode != nil:
 		return multiNodeReason(j)
-	case j.cancel && (j.failed > 0 || j.Growth().hasUnreadRows()):
+	case j.cancel && (j.failed > 0 || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
 		return j.cancelReason
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency

@@ -39,6 +39,13 @@ type jobLifecycle struct {
 // jobChanged is the last step of every change to a job. It updates what is derived from
 // the job's tasks, ends the job if they have all ended, and emits a JobEffect.
 func (lc *jobLifecycle) jobChanged(j *Job) {
+	if j.Spec.GetMaxFailures() != nil && j.Live() {
+		if reason := tooManyFailures(j); reason != "" {
+			// It cannot fail for a job that exists, and ends with jobChanged.
+			_, _ = lc.cancel(&journalv1.Cancel{Job: j.ID, Reason: reason, Terminate: true, KeepReasons: true})
+			return
+		}
+	}
 	over := j.succeeded+j.failed == j.Size && !j.AwaitsRecords()
 	if j.multiNode != nil {
 		lc.multiNode.advance(j)
@@ -390,6 +397,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	}
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
+	}
+	if op.GetFailedOnly() && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
+		return Result{}, fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
 	}
 	if err := lc.pools.checkAccepts(j.Spec); err != nil {
 		return Result{}, err

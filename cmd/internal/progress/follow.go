@@ -63,6 +63,8 @@ type Follower struct {
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
 	WorkRoot string
+	// Alarm is called once if the job OnlyFails, and returns a warning or "". It may be nil.
+	Alarm func(context.Context, *volleyv1.Job) string
 
 	wait          waitTracker
 	stall         stallTracker
@@ -126,6 +128,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		}
 		now := time.Now()
 		f.fetchDetails(ctx, job, now, false)
+		f.raiseAlarm(ctx, job)
 		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
@@ -133,6 +136,16 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		curves := f.curves.get(ctx, f.Client, job, time.Now())
 		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
 	}
+}
+
+func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job) {
+	if f.Alarm == nil || f.Stopping || !OnlyFails(job) {
+		return
+	}
+	if warning := f.Alarm(ctx, job); warning != "" {
+		f.View.Note(warning)
+	}
+	f.Alarm = nil
 }
 
 // fetchDetails fetches the best task and new failures if the counts show that they have changed.

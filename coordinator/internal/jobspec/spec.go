@@ -193,6 +193,13 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 			return err
 		}
 	}
+	switch most := spec.GetMaxFailures(); {
+	case most == nil:
+	case math.IsNaN(most.Percent), most.Percent < 0, most.Percent > 100, most.Percent > 0 && most.Count > 0:
+		return request.Invalid("max_failures must have either a count, or a percent from 0 to 100")
+	case spec.GetMultiNode() != nil && spec.GetSpace() == nil:
+		return request.Invalid("max_failures is for arrays, sweeps and maps: the ranks of a multi-node job end together")
+	}
 	m := spec.GetMetric()
 	switch g := m.GetGoal(); {
 	case m == nil:

@@ -123,6 +123,10 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "maxFailures", typ: "integer | percentage", example: "maxFailures: 5%", read: readMaxFailures,
+		doc: "How many tasks, or records of a map, may fail their last attempt. One more terminates the job; what is done stays done. Without it the job runs on.",
+	},
+	{
 		key: "timeout", typ: "duration", doc: "Longest time of one attempt, from the start of its process.", example: "timeout: 10m",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.TimeoutMs, _ = d.duration(n, path) },
 	},

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// alarmFailures is how many failures without a success look like a mistake in the job.
+const alarmFailures = 3
+
+// OnlyFails reports whether a job runs on although several of its tasks or records have failed, and it has done none.
+func OnlyFails(j *volleyv1.Job) bool {
+	c, _ := workCounts(j)
+	return c.GetFailed() >= alarmFailures && c.GetSucceeded() == c.GetSkipped() &&
+		!client.Terminal(j.GetState()) && !j.GetCancelled() && !j.GetMultiNode() && !j.GetHidden()
+}
+
+// Alarm returns the warning for a job that OnlyFails, and always in the same way; otherwise "". It uses the
+// Failures, LastLines and FailedRecords of the report.
+func Alarm(r Report) string {
+	if !OnlyFails(r.Job) {
+		return ""
+	}
+	noun, line := "task", commonTaskFailure(r)
+	if len(r.FailedRecords) > 0 {
+		noun, line = "record", commonRecordError(r.FailedRecords)
+	}
+	if line == "" {
+		return ""
+	}
+	c, _ := workCounts(r.Job)
+	return fmt.Sprintf("%s the first %s have all failed: %s\n  `volley cancel --terminate %s` stops the job; `maxFailures: 20` in the job file would do so by itself\n",
+		r.Style.Yellow("warning:"), render.Plural(c.GetFailed(), noun), render.Truncate(render.Clean(line), 300), r.Job.GetId())
+}
+
+func commonTaskFailure(r Report) string {
+	groups := mergeFailureGroups(r.Failures)
+	// Tasks that were cancelled have a reason of their own.
+	if len(groups) != 1 || r.LastLines.Len() > 1 || !slices.Contains([]string{why.Exited, why.NotStarted, why.TimedOut}, groups[0].GetStatusReason()) {
+		return ""
+	}
+	return strings.Join(r.LastLines.split(groups)[0].reasonLines(), " ")
+}
+
+// commonRecordError returns the first error, if the others differ from it only in numbers and paths.
+func commonRecordError(records []*volleyv1.Child) string {
+	_, first := splitVarying(records[0].GetStatusReason())
+	if slices.ContainsFunc(records, func(c *volleyv1.Child) bool {
+		_, fixed := splitVarying(c.GetStatusReason())
+		return fixed != first
+	}) {
+		return ""
+	}
+	return records[0].GetStatusReason()
+}
