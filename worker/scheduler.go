@@ -274,6 +274,7 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 			s.stop(core.Killed, "lease is no longer current")
 			s.task.Kill("lease is no longer current")
 		case !s.returnWaitingRank("revoked by the coordinator") && r.GetKill():
+			s.task.StoppedEarly.CompareAndSwap(false, r.GetStoppedEarly())
 			s.stop(core.Killed, "revoked by the coordinator")
 		}
 	}

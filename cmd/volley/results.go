@@ -25,11 +25,12 @@ import (
 
 type resultsOptions struct {
 	queryOptions
-	file   string
-	plot   string
-	limit  uint64
-	failed bool
-	dirs   bool
+	file    string
+	plot    string
+	limit   uint64
+	failed  bool
+	dirs    bool
+	history bool
 	// dataOnly and raw are those of export.Options.
 	dataOnly, raw bool
 	// At most one of these is set.
@@ -83,10 +84,14 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	f.BoolVar(&o.failed, "failed", false, "write only failed tasks, or failed and skipped records")
 	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
 	f.BoolVar(&o.tasks, "tasks", false, "write a row for each task, also for a map with rows")
+	f.BoolVar(&o.history, "history", false, "write a row for each task and step at which it has reported metrics")
 	f.BoolVar(&o.dirs, "dirs", false, "add a column dir: where on its node each task left files")
 	f.BoolVar(&o.dataOnly, "data-only", false, "write only parameters and reported values, without index, state and times")
 	f.BoolVar(&o.raw, "raw", false, "write cells of CSV and TSV as they are, also those that look like formulas")
 	c.MarkFlagsMutuallyExclusive("records", "tasks")
+	for _, other := range []string{"records", "tasks", "dirs", "plot"} {
+		c.MarkFlagsMutuallyExclusive("history", other)
+	}
 	c.MarkFlagsMutuallyExclusive("plot", "file")
 	return c
 }
@@ -135,7 +140,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		return usagef("--plot %q: the picture is SVG, so the name must end in .svg", o.plot)
 	}
 	req := &volleyv1.ListResultsRequest{Limit: o.limit, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX}
-	if o.sort == "metric" && len(o.by) == 0 {
+	if o.sort == "metric" && len(o.by) == 0 && !o.history {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
 	}
 	if o.failed {
@@ -164,16 +169,19 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		var info export.Info
 		var parts splitTasks
 		opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
-		limit, needsTable := req.Limit, o.needsTable() || o.plot != ""
+		limit, needsTable := req.Limit, o.needsTable() || o.plot != "" || o.history && o.sort != "index"
 		if needsTable {
 			req.Limit = 0
 		}
 		rows := s.Results(ctx, req)
+		if o.history { // like records, steps have no times and exit codes
+			rows, opts.Rows, opts.NoError = historyRows(ctx, a, s, req), export.Records, true
+		}
 		if o.dirs {
 			rows = parts.watch(d, withWorkdirs(ctx, s, d, rows))
 		}
 		if needsTable {
-			t, err := o.loadTable(a, rows, kind, d.Job.GetMetric())
+			t, err := o.loadTable(a, rows, opts.Rows, d.Job.GetMetric())
 			if err != nil {
 				return err
 			}
@@ -203,7 +211,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		if err != nil {
 			return err
 		}
-		if j := d.Job; !client.Terminal(j.State) {
+		if j := d.Job; !client.Terminal(j.State) && !o.history {
 			ended, total, noun := countEnded(j, req.Records)
 			fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n", j.Id, render.Count(ended), render.Plural(total, noun))
 			if j.GetRecords() != nil && s.embedded != nil && !s.embedded.HasWorker() {

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"maps"
 	"math"
@@ -14,7 +15,7 @@ import (
 )
 
 // historyRows yields a row for each task and step, of the job, states and limit of req.
-func historyRows(ctx context.Context, s *session, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error] {
+func historyRows(ctx context.Context, a *app, s *session, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error] {
 	return func(yield func(*volleyv1.Child, error) bool) {
 		count := uint64(0)
 		for h, err := range s.Histories(ctx, &volleyv1.ListHistoriesRequest{JobId: req.GetJobId()}) {
@@ -35,6 +36,9 @@ func historyRows(ctx context.Context, s *session, req *volleyv1.ListResultsReque
 					return
 				}
 			}
+		}
+		if count == 0 && len(req.GetStates()) == 0 {
+			fmt.Fprintf(a.err, `no task of job %s has a history: set metric.pattern, or write {"metrics": {…}, "step": N} to VOLLEY_SOCKET`+"\n", req.GetJobId())
 		}
 	}
 }

@@ -53,7 +53,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			_, err = fmt.Fprintln(a.out, render.Enum(e.Tier))
 			return err
 		}
-		d, err := s.Job(ctx, client.Ref{ID: ref.ID})
+		d, err := s.Job(ctx, ref)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
 			addFailedRecords(ctx, s, &r, d.Spec)
 		}
-		if err := printExplanation(a, ref, e, r); err != nil {
+		if err := printExplanation(a, ref, e, r, d.GetChild().GetStopped()); err != nil {
 			return err
 		}
 		f := facts{style: a.outStyle()}
@@ -74,9 +74,9 @@ func runWhy(ctx context.Context, a *app, name string) error {
 }
 
 // printExplanation prints e, and what r has of the job beside it.
-func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r progress.Report) error {
+func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r progress.Report, stopped *volleyv1.EarlyStop) error {
 	st := a.outStyle()
-	head := fmt.Sprintf("job %s  %s", ref, st.State(e.State))
+	head := fmt.Sprintf("job %s  %s", ref, st.TaskState(&volleyv1.Child{State: e.State, Stopped: stopped}))
 	if e.Tier != volleyv1.WaitTier_WAIT_TIER_UNSPECIFIED && e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE {
 		head += "  " + st.Yellow(render.Enum(e.Tier))
 	}

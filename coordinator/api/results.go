@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -21,6 +22,7 @@ import (
 
 // resultLister lists the tasks of a job with their results.
 type resultLister struct {
+	workers Workers
 	engine  Engine
 	points  *points.Cache
 	outputs *OutputStore
@@ -124,7 +126,7 @@ func (l *resultLister) newReader(ctx context.Context, need request.Access, id st
 		}
 		id = request.FormatID(job)
 	}
-	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
+	r := &rowReader{engine: l.engine, workers: l.workers, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
 	for _, st := range states {
 		switch st {
 		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
@@ -150,6 +152,7 @@ const maxScan = 20_000
 
 // rowReader reads the tasks of one job, page by page.
 type rowReader struct {
+	workers Workers
 	engine  Engine
 	outputs *OutputStore
 	job     uint64
@@ -173,6 +176,7 @@ type rowReader struct {
 func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 	var out []*volleyv1.Child
 	var stored jobresults.StoredOutputs
+	var running map[*volleyv1.Child]leasedTask
 	err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		r.points.SetAdded(j.AddedRecords())
 		size := 0
@@ -190,6 +194,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 			r.next++
 		}
 		r.more = r.next < j.Size
+		running = leasesOfRunning(st, j, out)
 	})
 	if r.hidden {
 		for i, c := range out {
@@ -199,7 +204,26 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	}
 	r.renderParams(out)
 	r.outputs.Fill(ctx, stored)
+	for c, t := range running {
+		if now := r.workers.Task(t.worker, t.ref).Interim; now.GetOutput() != "" {
+			c.Output, c.Metric = now.GetOutput(), now.Metric
+		}
+	}
 	return out, err
+}
+
+// leasesOfRunning says where those of the tasks run that do.
+func leasesOfRunning(st *state.State, j *state.Job, tasks []*volleyv1.Child) map[*volleyv1.Child]leasedTask {
+	if !slices.ContainsFunc(tasks, func(c *volleyv1.Child) bool { return c.GetState() == volleyv1.JobState_JOB_STATE_RUNNING }) {
+		return nil
+	}
+	all, found := runningTasks(st, j), map[*volleyv1.Child]leasedTask{}
+	for _, c := range tasks {
+		if t, ok := all[c.GetIndex()]; ok {
+			found[c] = leasedTask{worker: t.Lease.Worker, ref: dispatch.TaskRef{Lease: t.Lease.ID, Index: t.Index}}
+		}
+	}
+	return found
 }
 
 // renderParams renders the parameters, outside of the engine.

@@ -169,7 +169,7 @@ func New(c Config) *Server {
 			jobController: &jobController{engine: c.Engine},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
-			resultLister:  &resultLister{engine: c.Engine, points: cache, outputs: outputs},
+			resultLister:  &resultLister{engine: c.Engine, workers: c.Workers, points: cache, outputs: outputs},
 			explainer:     explains,
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,

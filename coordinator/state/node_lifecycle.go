@@ -154,6 +154,9 @@ func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 	h.running.Intersect(l.remaining)
 	for i := range h.running.All() {
 		markRunning(j, l, w, i, nl.step)
+		if metricsOf(j, i).stop != nil {
+			nl.step.emit(earlyStopEffect(l, i))
+		}
 	}
 	switch {
 	case l.remaining.Empty():

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -137,10 +138,16 @@ func stopEarly(lc *jobLifecycle, op *journalv1.StopEarly) Result {
 	markRunning(j, l, lc.workers.byNum[l.Worker], i, lc.step) // its values may have overtaken the report of its start
 	c, k, _ := j.writableRecord(i)
 	c.setTaskMetrics(k, taskMetrics{HistoryOf(j, i), op.GetComparison()})
-	lc.cancelTask(j, i, true, "")
+	j.killing.Add(i)
+	j.stopping.Add(i)
+	lc.step.emit(earlyStopEffect(l, i))
 	lc.leases.changed(j, l)
 	lc.jobChanged(j)
 	return Result{Count: 1}
+}
+
+func earlyStopEffect(l *Lease, i uint64) RevokeEffect {
+	return RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Runs: []uint64{i, 1}, Kill: true, StoppedEarly: true}}
 }
 
 // applyEarlyStop makes a success of the end of a task that was told to stop early, however it has ended. One that
@@ -156,7 +163,10 @@ func applyEarlyStop(j *Job, c *chunk, k uint16, e *attemptEnd) {
 			c.setMetric(k, stop.GetValue()) // its last values are gone
 		}
 		// Without a metric it cannot become the job's best.
-		e.outcome, e.status, e.detail, e.metric = volleyv1.Outcome_OUTCOME_UNSPECIFIED, why.StoppedEarly, "", math.NaN()
+		e.outcome, e.status, e.metric = volleyv1.Outcome_OUTCOME_UNSPECIFIED, why.StoppedEarly, math.NaN()
+		if strings.HasPrefix(e.detail, why.Revoked) {
+			_, e.detail, _ = strings.Cut(e.detail, remarkSeparator)
+		}
 		c.recs[k].exit, e.exit = noExit, noExit // that of our signal would read as a failure
 		j.stoppedEarly++
 	}

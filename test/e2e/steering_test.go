@@ -48,6 +48,7 @@ stop: {rule: asha, minStep: 2, factor: 2}
 	c.running[c.leader(3)].kill()
 	c.worker("w", volley)
 	await(before, history...)
+	await("\n2,9,RUNNING,", "results", "fit", "-o", "csv")
 
 	c.write("go", "")
 	began := time.Now()

@@ -800,7 +800,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
-	if s.outputs != nil && r.succeeded() {
+	if s.outputs != nil && keepsOutputs(c.task, r) {
 		r.Output = filelist.Prepend(s.outputs.files, r.Output)
 	}
 	s.saveResult(r)
@@ -1178,7 +1178,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		proc.kill("its worker was restarted while it took records apart")
 	}
 	s.awaitExit(c, proc, s.resumeSaver(c), r)
-	if t.Spec.GetOutputs() != nil && r.succeeded() {
+	if t.Spec.GetOutputs() != nil && keepsOutputs(t, r) {
 		s.saveAdoptedOutputs(c, r)
 		defer s.outputs.close(r)
 	}

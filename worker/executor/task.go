@@ -68,6 +68,8 @@ type Task struct {
 	Starts *StartSignal
 	// Metrics follows what the task reports while it runs.
 	Metrics taskmetrics.Tracker
+	// StoppedEarly is set before Stop if the job's stop rule ends the task.
+	StoppedEarly atomic.Bool
 
 	job     *Job
 	started atomic.Bool
@@ -99,6 +101,7 @@ func (t *Task) Reset() {
 		t.saver.Store(nil)
 	}
 	t.socket.Store(nil)
+	t.StoppedEarly.Store(false)
 	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
@@ -148,7 +151,7 @@ func (t *Task) HasStarted() bool { return t.started.Load() }
 func (t *Task) Sample() tasksample.Task {
 	sample := tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
 	if socket := t.socket.Load(); socket != nil {
-		sample.Reports = socketReports{socket, t.Spec.GetMetric().GetName()}
+		sample.Reports = socketReports{socket, &t.Metrics, t.Spec.GetMetric().GetName()}
 	}
 	return sample
 }
@@ -339,13 +342,14 @@ type StartSignal struct {
 	Wake func()
 }
 
-// socketReports gives the sampler what a task has written to its socket.
+// socketReports gives the sampler what a task has written to its socket, and the metrics that it has printed.
 type socketReports struct {
-	socket *tasksocket.Socket
-	metric string // the name of the job's metric
+	socket  *tasksocket.Socket
+	tracker *taskmetrics.Tracker
+	metric  string // the name of the job's metric
 }
 
 func (s socketReports) Interim() tasksample.InterimResult {
-	r := s.socket.Interim(s.metric)
+	r := s.tracker.AddPrinted(s.socket.Interim(s.metric))
 	return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
 }

@@ -66,6 +66,9 @@ func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
 func (o *taskOutputs) cancelAfterStop(grace time.Duration) {
 	select {
 	case <-o.saver.Stopped:
+		if o.task.StoppedEarly.Load() {
+			return // that is its ordinary end
+		}
 		_ = clock.Sleep(o.ctx, grace) // an error: it has ended already
 		o.cancel()
 	case <-o.ctx.Done():
@@ -129,18 +132,26 @@ func (o *taskOutputs) userOf(dir *outputfiles.Dir) outputfiles.User {
 	return outputfiles.User{UID: id, GID: id, OfSlot: true}
 }
 
+// keepsOutputs reports whether the files of a task that has ended with r are part of a result.
+func keepsOutputs(t *Task, r *Result) bool {
+	return r.succeeded() || t.StoppedEarly.Load() && !r.Lost && !r.Abandoned
+}
+
 // saveOfTask saves the outputs of a task whose process has ended with r, or changes r to say why not. It precedes the
 // last checkpoint, which removes its directory.
 func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
-	if o == nil || o.templates.OfRecords || !r.succeeded() || requestsRequeue(c.task, c.dir, r) {
+	if o == nil || o.templates.OfRecords || !keepsOutputs(c.task, r) || requestsRequeue(c.task, c.dir, r) {
 		return
 	}
 	o.addProcess(c, nil)
+	o.saver.SkipMissing = c.task.StoppedEarly.Load()
 	paths, err := o.pathsOfTask(c)
 	if err == nil {
 		o.files, err = o.saver.Save(o.ctx, o.dirs[len(o.dirs)-1].Dir, paths)
 	}
 	switch {
+	case err != nil && o.saver.SkipMissing:
+		r.addReason(err.Error())
 	case errors.Is(err, outputfiles.ErrInterrupted):
 		o.setInterrupted(r)
 	case err != nil:

@@ -31,6 +31,8 @@ type Options struct {
 	Dirs bool
 	// DataOnly leaves out all columns but the parameters and the outputs.
 	DataOnly bool
+	// NoError leaves out the column "error" of records.
+	NoError bool
 	// Raw writes cells of CSV and TSV as they are, also those that a spreadsheet would run as formulas.
 	Raw bool
 	// FileName is that of the output, if it has one. With .gz or .zst at its end, the output is compressed.

@@ -94,7 +94,7 @@ func fixedColumnsOf(s *schema, o Options) (before, after []fixedColumn) {
 		if s.rows != Records && s.gpu {
 			add(slotGPU, gpuColumns[:]...)
 		}
-		if s.rows != Tasks {
+		if s.rows != Tasks && !o.NoError {
 			add(slotError, &column{name: "error", kind: kindText})
 		}
 		if s.rows != Records {

@@ -5478,7 +5478,7 @@ type Child struct {
 	Attempts []*Attempt `protobuf:"bytes,3,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// JSON object: the point.
 	Params string `protobuf:"bytes,4,opt,name=params,proto3" json:"params,omitempty"`
-	// JSON object: what the task reported. In DescribeJobs of a running task, this
+	// JSON object: what the task reported. For a task that is still running, this
 	// and `metric` are its InterimResult.
 	Output string `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
 	// Its outputs, sorted by name. In most maps they belong to records, not tasks.

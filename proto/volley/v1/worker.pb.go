@@ -3436,7 +3436,9 @@ type Revoke struct {
 	// tasks that have not started are returned (`returned`).
 	Kill bool `protobuf:"varint,3,opt,name=kill,proto3" json:"kill,omitempty"`
 	// The lease is not current: drop everything and report nothing.
-	Drop          bool `protobuf:"varint,4,opt,name=drop,proto3" json:"drop,omitempty"`
+	Drop bool `protobuf:"varint,4,opt,name=drop,proto3" json:"drop,omitempty"`
+	// With `kill`: by the job's StopRule. The tasks keep the outputs that they have.
+	StoppedEarly  bool `protobuf:"varint,130,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3495,6 +3497,13 @@ func (x *Revoke) GetKill() bool {
 func (x *Revoke) GetDrop() bool {
 	if x != nil {
 		return x.Drop
+	}
+	return false
+}
+
+func (x *Revoke) GetStoppedEarly() bool {
+	if x != nil {
+		return x.StoppedEarly
 	}
 	return false
 }
@@ -4138,12 +4147,13 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordR\faddedRecords\"6\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
-	"\anumbers\x18\x02 \x03(\rR\anumbers\"_\n" +
+	"\anumbers\x18\x02 \x03(\rR\anumbers\"\x85\x01\n" +
 	"\x06Revoke\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
-	"\x04drop\x18\x04 \x01(\bR\x04drop\"\xec\x03\n" +
+	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xec\x03\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +

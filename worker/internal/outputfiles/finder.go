@@ -20,9 +20,10 @@ var errTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of 
 
 // finder collects the regular files that the outputs of one result name.
 type finder struct {
-	root  *os.Root
-	files map[string]bool
-	warn  func(string)
+	root        *os.Root
+	files       map[string]bool
+	warn        func(string)
+	skipMissing bool
 }
 
 func missingError(name string) error { return fmt.Errorf("the output %s is missing", name) }
@@ -33,6 +34,8 @@ func (f *finder) addName(name outputpaths.Name) error {
 	}
 	info, err := f.root.Stat(name.Path)
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && f.skipMissing:
+		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		return missingError(name.Path)
 	case err != nil:

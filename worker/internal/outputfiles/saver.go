@@ -51,6 +51,8 @@ type Saver struct {
 	// CheckTo returns why this node cannot copy to the job's `to`.
 	CheckTo func() error
 	Log     *slog.Logger
+	// SkipMissing leaves out named files that do not exist, instead of failing.
+	SkipMissing bool
 
 	warning atomic.Pointer[string]
 	// copyFailed spares the other records of the task the wait for a server that is away.
@@ -70,7 +72,7 @@ func (s *Saver) Warning() string {
 func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]*volleyv1.OutputFile, error) {
 	root, err := dir.open()
 	if errors.Is(err, fs.ErrNotExist) { // the process has left nothing
-		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 {
+		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 && !s.SkipMissing {
 			return nil, missingError(paths.Names[i].Path)
 		}
 		return nil, nil
@@ -110,7 +112,7 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 }
 
 func (s *Saver) findFiles(root *os.Root, user User, paths outputpaths.Paths) ([]string, error) {
-	f := finder{root: root, files: map[string]bool{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
+	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]bool{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
 	err := runAs(user, func() error {
 		for _, name := range paths.Names {
 			if err := f.addName(name); err != nil {
