@@ -195,6 +195,6 @@ func hasWrittenNameOrNull(p *volleyv1.Param) bool {
 func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
 		spec.GetStop() != nil || spec.GetMetric().GetPattern() != "" ||
-		spec.GetOutputs() != nil || hasRelativeColumns(spec) ||
+		spec.GetOutputs() != nil || spec.GetSpace().GetMap().GetGrow() != nil || hasRelativeColumns(spec) ||
 		spec.GetSweepPoint() != nil || IsMultiNodeSweep(spec) || slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenNameOrNull)
 }

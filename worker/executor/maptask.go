@@ -215,6 +215,7 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 	if task := tracker.Task(); task.AddedRecord != "" {
 		m.reader.SetAdded(task.Index, task.AddedRecord)
 		m.slot.matchingReader().SetAdded(task.Index, task.AddedRecord)
+		m.slot.namingReader().SetAdded(task.Index, task.AddedRecord)
 	}
 	m.slot.outputs.followRecords(tracker)
 }

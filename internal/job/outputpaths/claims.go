@@ -5,9 +5,11 @@ package outputpaths
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -42,6 +44,10 @@ func Claim(ctx context.Context, spec *volleyv1.JobSpec, set *dataset.Set) (*Clai
 	}
 	m := spec.GetSpace().GetMap()
 	sharesDir := spec.GetWorkdir() != "" && spec.GetConcurrency() != 1 || t.OfRecords && (m.GetServe() || sharding.HasManyRecords(m.GetShard()))
+	// Added records are not known yet, so only a path that all of them would write is found.
+	if m.GetGrow() != nil && slices.ContainsFunc(t.files, isSameForAll) && (sharesDir || t.below != nil && isSameForAll(t.below)) {
+		return nil, errors.New("outputs: all records that map.grow adds would write the same path: add a placeholder that tells them apart")
+	}
 	c := &Claims{seed: maphash.MakeSeed(), owners: map[uint64]uint64{}}
 	for i := range results.count {
 		values, err := results.valuesOf(i)
@@ -70,6 +76,10 @@ func Claim(ctx context.Context, spec *volleyv1.JobSpec, set *dataset.Set) (*Clai
 		}
 	}
 	return c, nil
+}
+
+func isSameForAll(t *sharding.Template) bool {
+	return !slices.ContainsFunc(t.Names(), func(name string) bool { return name != "job" })
 }
 
 // add notes a path of a result. It returns another result that has this path, or one above or below it, and else
