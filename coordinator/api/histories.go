@@ -115,12 +115,18 @@ func (s *historyScan) nextPage(st *state.State, j *state.Job) (page []taskHistor
 	return page
 }
 
-// runningTasks returns the running tasks of a job by index.
+// runningTasks returns the running tasks of a job by index; in a sweep of multi-node jobs, their main ranks.
 func runningTasks(st *state.State, j *state.Job) map[uint64]state.Task {
 	tasks := map[uint64]state.Task{}
 	for _, id := range j.Leases() {
 		for t := range st.TasksOf(st.Lease(id)) {
 			tasks[t.Index] = t
+		}
+	}
+	for i := range j.GrantedPoints() {
+		rank, _ := st.PointRank(j, i)
+		if t, runs := runningTasks(st, st.Job(rank.Job))[rank.Index]; runs {
+			tasks[i] = t
 		}
 	}
 	return tasks

@@ -825,6 +825,9 @@ func (j *Job) SweepTask() string {
 // PointJobs lists the point jobs whose logs the job's tasks show. Those of reused results may have been purged.
 func (j *Job) PointJobs() []uint64 { return append(j.points.reusedJobs(), j.points.ownJobs()...) }
 
+// GrantedPoints iterates over the tasks whose point jobs hold workers.
+func (j *Job) GrantedPoints() iter.Seq[uint64] { return j.points.grantedTasks().All() }
+
 // originJobs lists the jobs under whose numbers workers keep what belongs to reused results, some several times.
 func (j *Job) originJobs() []uint64 {
 	jobs := j.points.reusedJobs()

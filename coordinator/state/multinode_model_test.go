@@ -199,6 +199,7 @@ func (g *multiNodeWorld) makeSweep(t *rapid.T, op *journalv1.Submit) {
 	op.Size, op.Array, op.MultiNodeSweep, op.Tally, op.Origins, op.ReusesDetails = 2, true, true, true, true, true
 	op.Spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{}}}
 	op.Spec.Concurrency = rapid.Uint64Range(0, 1).Draw(t, "concurrency")
+	op.Spec.MaxFailures = &volleyv1.MaxFailures{Count: rapid.Uint64Range(0, 2).Draw(t, "maxFailures")}
 	first := g.st.Job(1)
 	switch link := rapid.IntRange(0, 3).Draw(t, "link"); {
 	case link == 1:

@@ -4,7 +4,6 @@ package state
 
 import (
 	"fmt"
-	"math"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -75,7 +74,8 @@ func pointSpec(sweep *Job, i uint64) *volleyv1.JobSpec {
 		spec.ProtoReflect().Set(field, value)
 	}
 	spec.SweepPoint = &volleyv1.SweepPoint{Job: sweep.ID, Index: i, Sweep: spec.GetSpace().GetSweep()}
-	spec.Space, spec.Concurrency, spec.DependsOn = nil, 0, nil
+	spec.Space, spec.Concurrency, spec.DependsOn = nil, 0, nil // these and the next are about the sweep as a whole
+	spec.MaxFailures, spec.Results, spec.Deferred = nil, nil, nil
 	return spec
 }
 
@@ -181,18 +181,13 @@ func countPointTask(sweep *Job, i uint64, state volleyv1.JobState, n int) {
 	}
 }
 
-// shownRank is the rank that stands for a point job: the one that has made it fail, or else the first of the main
-// node. If that has reported no metric but others have, as the last stage of a pipeline does, it is the best of them.
+// shownRank is the rank that stands for a point job: the one that has made it fail, or else the first of the main node.
 func shownRank(point *Job) uint64 {
 	multi := point.multiNode
-	main := uint64(multi.spec.GetMainNode()) * multi.RanksPerNode()
-	switch _, _, failed, _ := multi.LastEnd(); {
-	case multi.Phase == MultiNodeFailed && failed != nil && !point.cancel:
+	if _, _, failed, _ := multi.LastEnd(); multi.Phase == MultiNodeFailed && failed != nil && !point.cancel {
 		return *failed
-	case point.best.OK && math.IsNaN(point.metricOf(main)):
-		return point.best.Index
 	}
-	return main
+	return uint64(multi.spec.GetMainNode()) * multi.RanksPerNode()
 }
 
 // copyShownRank replaces all that a sweep has recorded of task i, and returns its record for writing.

@@ -49,6 +49,12 @@ func HistoryBefore(s *State, j *Job, i, lease uint64) []HistoryPart {
 // continuedHistory is the history of the task, or else of the same point in the job whose checkpoint it gets.
 func continuedHistory(jobs *jobTable, j *Job, i uint64) []HistoryPart {
 	parts := HistoryOf(j, i)
+	if at := j.Spec.GetSweepPoint(); at != nil { // the sources are those of the sweep's tasks
+		if i != shownRank(j) {
+			return parts
+		}
+		i = at.GetIndex()
+	}
 	for _, src := range j.Spec.GetCheckpoint().GetSources() {
 		if len(parts) > 0 || src.GetRequired() || i-src.GetFirst() >= src.GetCount() { // checkpoint.from begins a new training
 			continue

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -165,10 +166,15 @@ func (o *taskOutputs) pathsOfTask(c *execution) (outputpaths.Paths, error) {
 			return outputpaths.Paths{}, err
 		}
 	}
-	paths, err := o.templates.Expand(outputpaths.Values{Point: c.parameters, Job: o.task.JobID, Index: c.index, First: c.records.First})
+	values := outputpaths.Values{Point: c.parameters, Job: o.task.JobID, Index: c.index, First: c.records.First}
+	point := o.task.Spec.GetSweepPoint()
+	if point != nil { // the outputs are those of the sweep's task, which has only the main rank's
+		values.Job, values.Index = strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
+	}
+	paths, err := o.templates.Expand(values)
 	if m := o.task.Spec.GetMultiNode(); m != nil && c.index != uint64(m.GetMainNode())*sharding.RanksPerNode(m) {
 		// What all ranks would find, or only one writes, is left to the main rank.
-		paths.Names = slices.DeleteFunc(paths.Names, func(n outputpaths.Name) bool { return !n.HasIndex && (n.Glob == "" || !c.ownDir) })
+		paths.Names = slices.DeleteFunc(paths.Names, func(n outputpaths.Name) bool { return point != nil || !n.HasIndex && (n.Glob == "" || !c.ownDir) })
 	}
 	return paths, err
 }

@@ -55,14 +55,18 @@ func Parse(spec *volleyv1.JobSpec) (*Templates, error) {
 	} else if sharesProcess {
 		builtins = nil
 	}
-	builtins = append(builtins, spec.GetSpace().GetSweep().GetTable().GetColumns()...) // a parameter may be called size
-	for _, p := range spec.GetSpace().GetSweep().GetParams() {
+	sweep := cmp.Or(spec.GetSpace().GetSweep(), spec.GetSweepPoint().GetSweep())
+	builtins = append(builtins, sweep.GetTable().GetColumns()...) // a parameter may be called size
+	for _, p := range sweep.GetParams() {
 		builtins = append(builtins, p.GetName())
 	}
 	for _, text := range o.GetFiles() {
 		file, err := parseTemplate(text, builtins)
 		if err = cmp.Or(err, checkFileTemplate(text)); err == nil && t.OfRecords && sharesProcess && len(file.Names()) == 0 {
 			err = errors.New("one process handles many records, so name the file after a field of its record, such as {stem} or {id}")
+		}
+		if err == nil && sharding.IsMultiNodeSweep(spec) && slices.Contains(file.Names(), "index") {
+			err = errors.New("{index} is the rank, and in a sweep only the main rank has outputs: let it write all, or use `checkpoint`")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("outputs: %q: %w", text, err)
@@ -80,6 +84,9 @@ func Parse(spec *volleyv1.JobSpec) (*Templates, error) {
 
 func parseTemplate(text string, builtins []string) (*sharding.Template, error) {
 	t, err := sharding.ParseTemplate(text)
+	if err == nil {
+		err = t.CheckWords(false)
+	}
 	if err != nil {
 		return nil, err
 	}
