@@ -433,6 +433,8 @@ func (s *Server) interceptors(unary grpc.UnaryServerInterceptor, stream grpc.Str
 	}
 	// Also without Config.HTTP: other coordinators may have it.
 	add(s.awsKeys.Unary, s.awsKeys.Stream)
+	companions := auth.CompanionGate{Engine: s.engine}
+	add(companions.Unary, companions.Stream)
 	if s.auth != nil {
 		// Last, because forwarded calls are audited by the leader.
 		add(s.auth.Auditor.GuardUnary, s.auth.Auditor.GuardStream)

@@ -194,6 +194,7 @@ func hasWrittenNameOrNull(p *volleyv1.Param) bool {
 // tasks of a job other arguments or variables.
 func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
+		spec.GetResults() != nil || spec.GetCompanion() != nil ||
 		spec.GetStop() != nil || spec.GetMetric().GetPattern() != "" ||
 		spec.GetOutputs() != nil || spec.GetSpace().GetMap().GetGrow() != nil || hasRelativeColumns(spec) ||
 		spec.GetSweepPoint() != nil || IsMultiNodeSweep(spec) || slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenNameOrNull)

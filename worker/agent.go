@@ -230,6 +230,7 @@ func (a *Agent) openProcesses() error {
 			ReportCheckpoint:  a.sched.reportCheckpoint,
 			SetDiskShortage:   a.sched.setDiskShortage,
 			ClusterID:         a.link.clusterID,
+			AwaitCoordinator:  a.link.awaitConn,
 			AwaitClusterID:    a.link.awaitClusterID,
 			ReadBlob:          a.link.readBlob,
 			PutOutput:         a.link.putOutput,

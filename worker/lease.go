@@ -54,6 +54,9 @@ func newLease(l *core.Lease[*lease]) *lease { return &lease{Lease: l} }
 
 func (l *lease) setJob(j *job) {
 	l.job, l.need, l.HasMetric = j, resourcesOf(j.Spec.GetResources()), j.metric
+	if j.Spec.GetCompanion() != nil {
+		l.need = resources{}
+	}
 }
 
 func (l *lease) setDevices(d devices.Assignment) {

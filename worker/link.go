@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 
+	"google.golang.org/grpc"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -70,22 +72,27 @@ func (k *link) awaitClusterID(ctx context.Context) (string, error) {
 	return id, err
 }
 
-// readBlob reads a blob from the coordinator; it waits for a connection.
-func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) error) error {
-	var blobs volleyv1.BlobServiceClient
-	err := k.mu.await(ctx, func() bool {
+// awaitConn waits for a session, and returns its connection.
+func (k *link) awaitConn(ctx context.Context) (conn grpc.ClientConnInterface, err error) {
+	err = k.mu.await(ctx, func() bool {
 		if k.session == nil {
 			return false
 		}
-		blobs = k.session.blobs
+		conn = k.session.api
 		return true
 	})
+	return conn, err
+}
+
+// readBlob reads a blob from the coordinator; it waits for a connection.
+func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) error) error {
+	conn, err := k.awaitConn(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := blobs.GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
+	stream, err := volleyv1.NewBlobServiceClient(conn).GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
 	if err != nil {
 		return err
 	}

@@ -55,16 +55,17 @@ type scheduler struct {
 	slotsWG   sync.WaitGroup
 
 	// Guarded by mu.
-	gate           startGate
-	jobs           map[uint64]*job
-	free           resources
-	slots          []*slot
-	idle           []*slot // the last is used first
-	programs       idlePrograms
-	busy           int                  // number of slots that run a task
-	supervisorAcks []supervisor.ExitAck // exits that the supervisor may forget after the next report
-	afterSpooled   []func()             // to call when the next report is in the spool
-	closing        bool                 // slots end when they become idle
+	gate              startGate
+	jobs              map[uint64]*job
+	free              resources
+	slots             []*slot
+	idle              []*slot // the last is used first
+	programs          idlePrograms
+	waitingCompanions []*lease             // they start even if no CPU is free
+	busy              int                  // number of slots that run a task
+	supervisorAcks    []supervisor.ExitAck // exits that the supervisor may forget after the next report
+	afterSpooled      []func()             // to call when the next report is in the spool
+	closing           bool                 // slots end when they become idle
 	// No task starts while one of these is set.
 	stopping            bool                   // the worker is shutting down
 	diskShortage        *volleyv1.DiskShortage // a disk is nearly full
@@ -189,6 +190,9 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	if !added.Empty() {
 		imageKeeper{sc}.hold(l.job)
 	}
+	if l.job.Spec.GetCompanion() != nil {
+		sc.waitingCompanions = append(sc.waitingCompanions, l)
+	}
 	sc.prefetchObjects(l.job)
 }
 
@@ -298,7 +302,7 @@ func (sc *scheduler) handBackAll() {
 // startTasks starts tasks, in idle slots and in new ones, until no more may start.
 func (sc *scheduler) startTasks() {
 	sc.multiNode.tryStartAll()
-	for sc.core.Unstarted() > 0 && sc.free.cpu > 0 && !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor {
+	for sc.core.Unstarted() > 0 && (sc.free.cpu > 0 || len(sc.waitingCompanions) > 0) && !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor {
 		var s *slot
 		if n := len(sc.idle); n > 0 {
 			s, sc.idle = sc.idle[n-1], sc.idle[:n-1]
@@ -353,6 +357,12 @@ func (sc *scheduler) pickTask(s *slot) bool {
 func (sc *scheduler) pickLease() *lease {
 	if sc.stopping || sc.diskShortage != nil || sc.replacingSupervisor {
 		return nil
+	}
+	sc.waitingCompanions = slices.DeleteFunc(sc.waitingCompanions, func(l *lease) bool { return l.Unstarted() == 0 })
+	for _, l := range sc.waitingCompanions {
+		if l.job.canStart() && sc.gate.mayStart() {
+			return l
+		}
 	}
 	free := sc.free
 	for _, ready := range sc.core.Ready() {

@@ -32,7 +32,7 @@ var errSilent = errors.New("the lease has expired")
 // session is one stream to the coordinator.
 type session struct {
 	stream  volleyv1.WorkerService_ConnectClient
-	blobs   volleyv1.BlobServiceClient
+	api     grpc.ClientConnInterface
 	outputs volleyv1.OutputServiceClient
 	cancel  context.CancelFunc
 	ttl     time.Duration // of the worker's lease
@@ -62,7 +62,7 @@ type session struct {
 func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_ConnectClient, cancel context.CancelFunc) *session {
 	s := &session{
 		stream:   stream,
-		blobs:    volleyv1.NewBlobServiceClient(conn),
+		api:      conn,
 		outputs:  volleyv1.NewOutputServiceClient(conn),
 		cancel:   cancel,
 		wakeup:   make(chan struct{}, 1),

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 
+	"github.com/volley-batch/volley/cmd/internal/companion"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	tasks "github.com/volley-batch/volley/worker/runner"
 )
@@ -34,6 +35,9 @@ func mainExit() int {
 	}
 	if len(os.Args) > 1 && os.Args[1] == tasks.WrapperCommand {
 		return tasks.WrapperMain(os.Args[2:], os.Stderr)
+	}
+	if len(os.Args) > 1 && os.Args[1] == companion.Command {
+		return companion.Main(os.Args[2:], companionPrograms)
 	}
 	a := newApp()
 	if restarted() {

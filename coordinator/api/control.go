@@ -93,6 +93,8 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 			switch {
 			case j.IsPointJob():
 				refused = status.Errorf(codes.FailedPrecondition, "job %d runs task %s, and is deleted with that sweep", j.ID, j.SweepTask())
+			case j.IsCompanion():
+				refused = status.Errorf(codes.FailedPrecondition, "job %s is a %s, and is deleted with that", j.IDString(), j.Name())
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
 			case !st.Purgeable(j.ID):

@@ -135,7 +135,7 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 	if len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), listedState(req, j)) {
 		return false
 	}
-	if req.GetQueue() != "" && j.Spec.GetQueue() != req.GetQueue() {
+	if j.IsCompanion() || req.GetQueue() != "" && j.Spec.GetQueue() != req.GetQueue() {
 		return false
 	}
 	if req.GetUser() != "" && j.User != req.GetUser() {

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -104,10 +105,13 @@ var inProcessCaller = Caller{Identity: pki.Identity{Role: pki.Admin, Name: local
 
 func (a *Authorizer) identifyAndAuthorize(ctx context.Context, method string) (Caller, error) {
 	c, err := a.identify(ctx)
-	if err == nil {
-		err = a.authorize(method, c)
+	if err != nil {
+		return c, err
 	}
-	return c, err
+	if _, ok := credential.CompanionLease(ctx); ok && c.Role == pki.Worker && credential.CompanionMayCall(method) {
+		return c, a.checkCaller(method, c) // CompanionGate decides
+	}
+	return c, a.authorize(method, c)
 }
 
 // identify authenticates the caller. With an error it returns as much of the caller as is

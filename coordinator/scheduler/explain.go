@@ -21,6 +21,12 @@ func Explain(s *state.State, j *state.Job, task *uint64) *volleyv1.ExplainJobRes
 
 // ExplainWith is Explain with facts that the state does not record.
 func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
+	if j.IsCompanion() && !j.Terminal() {
+		return explainCompanion(s, j, j.State())
+	}
+	if c := s.LiveCompanion(j); c != nil && task == nil && (j.TasksEnded() || tableWrittenBy(s, c) == "") {
+		return explainCompanion(s, c, j.State())
+	}
 	r := explainState(s, j, task, h)
 	explainPreemption(s, s.Quotas().NextPool(j), task, h, r)
 	if j.Ready() > 0 && (task == nil || r.GetState() == volleyv1.JobState_JOB_STATE_RUNNABLE) {

@@ -72,7 +72,7 @@ type slotRelease struct {
 func (f *forecast) slotReleases(w *state.Worker) []slotRelease {
 	list := make([]slotRelease, 0, len(w.Leases()))
 	for _, id := range w.Leases() {
-		if l := f.s.Lease(id); !l.Queued() { // those have no slot, and are taken back for who waits
+		if l := f.s.Lease(id); l.Slots() > 0 { // queued leases have none, and are taken back for who waits
 			list = f.appendSlotReleases(list, l)
 		}
 	}

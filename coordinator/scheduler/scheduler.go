@@ -69,6 +69,7 @@ type Scheduler struct {
 	prefetcher   prefetcher
 	firstLeases  firstLeases
 	slowLeases   slowLeases
+	companions   companionPlacer
 }
 
 // New returns a scheduler that knows nothing yet.
@@ -101,6 +102,7 @@ const maxDecisions = 256
 // periodically, so that a worker which fell idle while others had little backlog gets work when
 // those turn out to be slow.
 func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
+	p.companions.placeCompanions(s, all, emit)
 	dirty := s.TakeDirtyWorkers()
 	if len(p.unfinished) > 0 {
 		dirty = append(dirty, p.unfinished...)

@@ -33,7 +33,7 @@ func checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n uint64) error
 	}
 	slots := min(parallel, l.remaining.Len()+n)
 	more := slots - min(have, slots)
-	if more == 0 {
+	if more == 0 || j.IsCompanion() {
 		return nil
 	}
 	room := w.Room()

@@ -121,8 +121,17 @@ func (j *Job) Tags() []*volleyv1.Tag {
 // IDString is the public job id.
 func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
 
-// Terminal reports whether every task has ended.
+// Terminal reports whether every task and every companion has ended.
 func (j *Job) Terminal() bool { return j.terminal }
+
+// TasksEnded reports whether every task has ended. The job may still wait for a companion.
+func (j *Job) TasksEnded() bool { return j.succeeded+j.failed == j.Size && !j.AwaitsRecords() }
+
+// IsCompanion reports whether the job serves another, see volleyv1.Companion.
+func (j *Job) IsCompanion() bool { return j.Spec.GetCompanion() != nil }
+
+// CompanionError is Job.companion_error.
+func (j *Job) CompanionError() string { return j.companionError }
 
 // Live reports whether the job has neither ended nor been cancelled.
 func (j *Job) Live() bool { return !j.terminal && !j.cancel }
@@ -136,7 +145,7 @@ func (j *Job) State() volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_FAILED
 	case j.terminal:
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
-	case j.running > 0, j.Array && j.attempts > 0:
+	case j.running > 0, j.Array && j.attempts > 0, len(j.companions) > 0 && j.TasksEnded():
 		return volleyv1.JobState_JOB_STATE_RUNNING
 	case j.Queued():
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
@@ -154,7 +163,7 @@ func (j *Job) allSucceeded() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
-	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows() && !hasTooManyFailedRecords(j, j.taskSucceeded)
+	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows() && !hasTooManyFailedRecords(j, j.taskSucceeded) && j.companionError == ""
 }
 
 // Counts of the tasks by state.
@@ -261,7 +270,9 @@ func (j *Job) needsOnlyRoom() bool {
 
 // Queued reports whether the job's only task waits on a worker for the slot of another job. Users see it
 // as RUNNABLE: it has no room yet, and may still go elsewhere. Queued tasks of an array are STARTING, like any backlog.
-func (j *Job) Queued() bool { return j.Size == 1 && j.leased > 0 && j.slots == 0 && j.running == 0 }
+func (j *Job) Queued() bool {
+	return j.Size == 1 && j.leased > 0 && j.slots == 0 && j.running == 0 && !j.IsCompanion()
+}
 
 // ConcurrencyLeft is how many more tasks the job's own concurrency allows.
 func (j *Job) ConcurrencyLeft() uint64 {
@@ -291,8 +302,9 @@ func (j *Job) Owner() Owner { return Owner{User: j.User, Group: j.Spec.GetGroup(
 func (j *Job) mayBeGranted() bool { return j.tasksWaitingForRoom() > 0 && j.ConcurrencyLeft() > 0 }
 
 // tasksWaitingForRoom is Ready, except in a sweep of multi-node jobs: there the ranks of its point jobs wait.
+// A companion needs no room.
 func (j *Job) tasksWaitingForRoom() uint64 {
-	if j.points != nil {
+	if j.points != nil || j.IsCompanion() {
 		return 0
 	}
 	return j.ready.Len()
@@ -1006,6 +1018,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	}
 	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
+	p.CompanionError = j.companionError
 	if j.cancel {
 		p.CancelledBy = j.cancelledBy
 	}
@@ -1024,6 +1037,8 @@ func (j *Job) statusReason() string {
 		return multiNodeReason(j)
 	case j.cancel && (j.failed > 0 || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
 		return j.cancelReason
+	case j.companionError != "":
+		return j.companionError
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency
 	case j.Array && j.failed > 0:
@@ -1136,6 +1151,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
 	}
 	m.Packing, m.Records, m.OtherReasons = j.packing.snapshot(), j.records.snapshot(), j.otherReasons.snapshot()
+	m.Companions, m.CompanionError = j.companions, j.companionError
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
@@ -1148,7 +1164,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
-		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()),
+		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
 		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(),
 	}
 	j.jobProgress = &jobProgress{

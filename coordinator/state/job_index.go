@@ -23,6 +23,8 @@ type JobIndex struct {
 	queues  map[string]*QueueCounts
 
 	withRecords, holdingResults, dependingOnTasks, usingLimits sharding.Set
+	// companions have not ended; waitingCompanions are those of them without a lease.
+	companions, waitingCompanions sharding.Set
 	// reusedRuns counts, by job, the origins of other jobs that name it.
 	reusedRuns map[uint64]int
 }
@@ -65,6 +67,11 @@ func (x *JobIndex) DependingOnTasks() *sharding.Set { return &x.dependingOnTasks
 
 // UsingLimits returns the jobs that have not ended and may use a limit, for tasks or for requests.
 func (x *JobIndex) UsingLimits() *sharding.Set { return &x.usingLimits }
+
+// Companions returns the companions that have not ended, and those of them that wait for a worker.
+func (x *JobIndex) Companions() (live, waiting *sharding.Set) {
+	return &x.companions, &x.waitingCompanions
+}
 
 // Queues returns the counts of the queues with jobs that have not ended, by name.
 func (x *JobIndex) Queues() map[string]QueueCounts {
@@ -109,6 +116,11 @@ func (x *JobIndex) countOrigins(j *Job, n int) {
 
 // beginChange takes a job out of the counts; endChange puts it in again.
 func (x *JobIndex) beginChange(j *Job) {
+	if j.IsCompanion() {
+		x.companions.Remove(j.ID)
+		x.waitingCompanions.Remove(j.ID)
+		return
+	}
 	if j.terminal {
 		return
 	}
@@ -132,6 +144,13 @@ func (x *JobIndex) endChange(j *Job, before volleyv1.JobState) {
 	}
 	if j.terminal {
 		x.usingLimits.Remove(j.ID)
+		return
+	}
+	if j.IsCompanion() {
+		x.companions.Add(j.ID)
+		if !j.ready.Empty() {
+			x.waitingCompanions.Add(j.ID)
+		}
 		return
 	}
 	if mayUseLimits(j.Spec) {
@@ -165,7 +184,7 @@ func (x *JobIndex) check(jobs map[uint64]*Job) error {
 	}
 	sameSets := x.all.Len() == uint64(len(jobs)) && maps.EqualFunc(x.byUser, want.byUser, (*sharding.Set).Equal) &&
 		x.withRecords.Equal(&want.withRecords) && x.holdingResults.Equal(&want.holdingResults) && x.dependingOnTasks.Equal(&want.dependingOnTasks) &&
-		x.usingLimits.Equal(&want.usingLimits)
+		x.usingLimits.Equal(&want.usingLimits) && x.companions.Equal(&want.companions) && x.waitingCompanions.Equal(&want.waitingCompanions)
 	for s := range x.byState {
 		sameSets = sameSets && x.byState[s].Equal(&want.byState[s])
 	}

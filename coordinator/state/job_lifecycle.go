@@ -55,7 +55,10 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 	if j.points != nil || j.IsPointJob() {
 		lc.changedSweepJobs.Add(j.ID)
 	}
-	if !j.terminal && over {
+	if !j.terminal && needsTableWriter(j) {
+		lc.startCompanion(j, tableCompanion)
+	}
+	if !j.terminal && over && lc.jobs.liveCompanion(j) == nil {
 		j.terminal = true
 		j.Stopped = lc.step.now
 		lc.countLive(j, -1)
@@ -65,9 +68,55 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.step.emit(JobEffect{Job: j.ID, Terminal: true})
 		lc.step.events.recordJobState(j)
 		lc.jobEnded(j)
+		if j.IsCompanion() {
+			lc.companionEnded(j)
+		}
 		return
 	}
 	lc.step.emit(JobEffect{Job: j.ID})
+}
+
+// startCompanion gives a job a companion, unless it has had one of that kind since its submit or last rerun.
+func (lc *jobLifecycle) startCompanion(j *Job, kind volleyv1.CompanionKind) {
+	if slices.ContainsFunc(j.companions, func(id uint64) bool { return lc.jobs.byID[id].Spec.GetCompanion().GetKind() == kind }) {
+		return
+	}
+	op := &journalv1.Submit{Spec: companionSpec(j, kind), Size: 1, User: j.User}
+	c := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, newJobProgress(true))
+	lc.jobs.nextID++
+	lc.jobs.add(c)
+	lc.countLive(c, 1)
+	j.jobLinks = j.withCompanions(append(slices.Clip(j.companions), c.ID), j.companionError)
+	c.ready.Add(0)
+	lc.jobChanged(c)
+}
+
+// companionEnded updates the job that c has served. Without a table that runs on, since its results are kept anyway.
+func (lc *jobLifecycle) companionEnded(c *Job) {
+	j := lc.jobs.writable(c.Spec.GetCompanion().GetJob())
+	if !c.allSucceeded() {
+		j.companionError = cmp.Or(j.companionError, companionFailure(c))
+		if c.Spec.GetCompanion().GetKind() == recordsCompanion && !j.cancel {
+			j.cancelReason = j.companionError
+			lc.cancelWaiting(j, lc.leases.unstarted(j))
+		}
+	}
+	lc.jobChanged(j)
+}
+
+// cancelCompanions passes the cancel of a job on. With finishTable, a writer that runs adds what is done.
+func (lc *jobLifecycle) cancelCompanions(j *Job, finishTable bool) {
+	for _, id := range j.companions {
+		runsOn := finishTable && lc.jobs.byID[id].Spec.GetCompanion().GetKind() == tableCompanion
+		_, _ = lc.cancel(&journalv1.Cancel{Job: id, Terminate: !runsOn, Reason: j.cancelReason}) // the job exists
+	}
+}
+
+// purgeCompanions forgets companions that no job lists any more.
+func (lc *jobLifecycle) purgeCompanions(ids []uint64) {
+	if len(ids) > 0 {
+		_ = lc.purge(&journalv1.Purge{Jobs: ids, Delete: true}) // they have ended before their job
+	}
 }
 
 // updateLists puts the job on the lists that the scheduler reads, or takes it off.
@@ -191,6 +240,7 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 		j.cancelledBy = op.GetUser()
 	}
 	j.cancel, j.terminate = true, j.terminate || op.GetTerminate()
+	lc.cancelCompanions(j, !j.TasksEnded())
 	if j.multiNode != nil {
 		lc.multiNode.cancel(j)
 	} else {
@@ -395,6 +445,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if !j.terminal {
 		return Result{}, fmt.Errorf("%w: job %d has not ended yet: wait for it or terminate it first", ErrConflict, j.ID)
 	}
+	if j.IsCompanion() {
+		return Result{}, fmt.Errorf("%w: job %d is a %s: run that job again", ErrConflict, j.ID, j.Name())
+	}
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
 	}
@@ -421,13 +474,16 @@ func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
 		lc.multiNode.rerun(j)
 	} else {
 		// A map whose records were all skipped has failed without a failed task.
-		failedOnly = failedOnly && (j.failed > 0 || j.Growth().hasUnreadRows())
+		failedOnly = failedOnly && (j.failed > 0 || j.Growth().hasUnreadRows() || j.companionError != "" && !j.records.allFailed())
 		if count = rerunTasks(j, failedOnly); !failedOnly {
 			j.records = j.records.forRerun(j.Spec)
 		}
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons = 0, nil
+	companions := j.companions
+	j.jobLinks = j.withCompanions(nil, "")
+	lc.purgeCompanions(companions)
 	lc.countLive(j, 1)
 	lc.checkJobDependencies(j)
 	lc.releaseReady(j)
@@ -493,6 +549,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 		}
 	}
 	purged := 0
+	var companions []uint64
 	var free []uint64 // jobs whose output may not be needed any more
 	for _, id := range op.GetJobs() {
 		j := lc.jobs.byID[id]
@@ -508,9 +565,11 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 			lc.jobs.remove(lc.jobs.byID[id])
 			lc.step.emit(ForgetEffect{Job: id})
 		}
+		companions = append(companions, j.companions...)
 		purged++
 	}
 	lc.dropPurged(purged)
+	lc.purgeCompanions(companions)
 	for _, id := range lc.jobs.unneeded(free) {
 		lc.step.emit(ForgetEffect{Job: id, Delete: true})
 	}
@@ -820,6 +879,14 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return fmt.Errorf("dependency %d cannot be", i)
 		}
 	}
+	for _, id := range j.companions {
+		if c := lc.jobs.byID[id]; c == nil || c.Spec.GetCompanion().GetJob() != j.ID {
+			return fmt.Errorf("job %d is not its companion", id)
+		}
+	}
+	if j.IsCompanion() && lc.jobs.servedBy(j) == nil {
+		return fmt.Errorf("it serves no job")
+	}
 	seen := new(sharding.Set)
 	disjoint := func(name string, set *sharding.Set) error {
 		if i, ok := set.Max(); ok && i >= j.Size {
@@ -901,7 +968,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 		if j.terminal != j.multiNode.Done() {
 			return fmt.Errorf("terminal is %v in phase %d", j.terminal, j.multiNode.Phase)
 		}
-	} else if j.terminal != (succeeded+failed == j.Size && !j.AwaitsRecords()) {
+	} else if j.terminal != (succeeded+failed == j.Size && !j.AwaitsRecords() && lc.jobs.liveCompanion(j) == nil) {
 		return fmt.Errorf("terminal is %v with %d of %d ended", j.terminal, succeeded+failed, j.Size)
 	}
 	if c := j.Spec.GetConcurrency(); c > 0 && j.slots > c {

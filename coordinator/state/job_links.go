@@ -14,6 +14,10 @@ type jobLinks struct {
 	// satisfied has a bit for each of depends. It stays set when the dependency is run again.
 	satisfied  uint64
 	dependents []uint64 // jobs that depend on this one, ascending
+	// companions serve the job since its submit or last rerun. The list is replaced, never written to.
+	companions []uint64
+	// companionError says why the first of them has failed.
+	companionError string
 }
 
 // noLinks is never written to.
@@ -23,12 +27,24 @@ func newJobLinks(depends []*journalv1.Depend, satisfied uint64, dependents []uin
 	if len(depends) == 0 && satisfied == 0 && len(dependents) == 0 {
 		return noLinks
 	}
-	return &jobLinks{depends, satisfied, dependents}
+	return &jobLinks{depends: depends, satisfied: satisfied, dependents: dependents}
 }
 
 // clone copies everything that an entry may write to.
 func (l *jobLinks) clone() *jobLinks {
-	return newJobLinks(l.depends, l.satisfied, slices.Clone(l.dependents))
+	return newJobLinks(l.depends, l.satisfied, slices.Clone(l.dependents)).withCompanions(l.companions, l.companionError)
+}
+
+// withCompanions returns the links with other companions. l may be changed.
+func (l *jobLinks) withCompanions(ids []uint64, failure string) *jobLinks {
+	if l == noLinks {
+		if len(ids) == 0 {
+			return l
+		}
+		l = new(jobLinks)
+	}
+	l.companions, l.companionError = ids, failure
+	return l
 }
 
 // withDependent returns the links with one more dependent, which is newer than the others. l may be changed.

@@ -169,9 +169,27 @@ func (t *jobTable) unneeded(jobs []uint64) []uint64 {
 	})
 }
 
+// liveCompanion returns a companion of the job that has not ended, or nil.
+func (t *jobTable) liveCompanion(j *Job) *Job {
+	for _, id := range j.companions {
+		if c := t.byID[id]; !c.terminal {
+			return c
+		}
+	}
+	return nil
+}
+
+// servedBy returns the job that lists c as its companion, or nil.
+func (t *jobTable) servedBy(c *Job) *Job {
+	if j := t.byID[c.Spec.GetCompanion().GetJob()]; j != nil && slices.Contains(j.companions, c.ID) {
+		return j
+	}
+	return nil
+}
+
 func (t *jobTable) purgeable(id uint64) bool {
 	j := t.byID[id]
-	if j == nil || !j.terminal || j.IsPointJob() {
+	if j == nil || !j.terminal || j.IsPointJob() || t.servedBy(j) != nil {
 		return false
 	}
 	for _, d := range slices.Backward(j.dependents) { // the newest is the likeliest to be live

@@ -43,6 +43,8 @@ type Lease struct {
 	// slotQueue is nil unless other leases have been queued for its slot. queued: it waits for the slot.
 	slotQueue *SlotQueue
 	queued    bool
+	// companion: its job is one, so it has no slot.
+	companion bool
 	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
 	account              *Account
 	held, countedRunning uint64
@@ -144,7 +146,7 @@ func (l *Lease) Unstarted(n uint64) *sharding.Set {
 // runnable is how many tasks of the lease may run at once. The ranks under a lease of a
 // multi-node job count as one.
 func (l *Lease) runnable() uint64 {
-	if l.queued {
+	if l.queued || l.companion {
 		return 0
 	}
 	if len(l.Numbers) > 0 {
@@ -171,7 +173,7 @@ func (l *Lease) chargedSlots() uint64 {
 // hasBacklog reports whether the lease holds tasks that wait for others of it, so that
 // another worker could run them now. Ranks of a multi-node job cannot move.
 func (l *Lease) hasBacklog() bool {
-	return len(l.Numbers) == 0 && !l.queued && l.remaining.Len() > l.slots+l.returnRequested.Len()
+	return len(l.Numbers) == 0 && !l.queued && !l.companion && l.remaining.Len() > l.slots+l.returnRequested.Len()
 }
 
 // nameDevices adds the devices of the lease to a grant.

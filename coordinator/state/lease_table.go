@@ -41,7 +41,7 @@ func (t *leaseTable) open(j *Job, l *Lease) {
 // add lists a lease with its job and its worker. Its number is larger than all of theirs.
 func (t *leaseTable) add(j *Job, l *Lease) {
 	w := t.workers.byNum[l.Worker]
-	t.byID[l.ID] = l
+	t.byID[l.ID], l.companion = l, j.IsCompanion()
 	j.leases.add(l.ID)
 	w.leases = append(w.leases, l.ID)
 }
@@ -166,6 +166,11 @@ func (t *leaseTable) recall(w *Worker, l *Lease) {
 	}
 	if len(l.Numbers) > 0 {
 		t.recallMultiNode(w, l)
+		return
+	}
+	if l.companion { // it goes on elsewhere, and would hold the node until its job ends
+		l.halt = &halt{cause: haltPreempt, status: hostReason(w.Name())}
+		t.sendHalt(l)
 		return
 	}
 	idle := l.Unstarted(math.MaxUint64)

@@ -361,3 +361,13 @@ func (t *PoolTable) check(leases map[uint64]*Lease) error {
 	}
 	return nil
 }
+
+// FirstPoolOn returns the first pool in which tasks of a job may start on a worker, whatever its limits.
+func (t *PoolTable) FirstPoolOn(j *Job, w *Worker) (pool string, ok bool) {
+	for _, pool := range append([]string{PoolOfEntry(j, "")}, t.byQueue[j.Place.queue]...) {
+		if t.admitsTasks(&j.Place, pool, w) {
+			return pool, true
+		}
+	}
+	return "", false
+}

@@ -808,13 +808,24 @@ func (s *State) CheckpointOf(j *Job, i uint64) (task TaskRef, number uint64) {
 // Lease by number; nil if it is not current.
 func (s *State) Lease(id uint64) *Lease { return s.leases.byID[id] }
 
+// ServedJob returns the job whose companion runs under a lease; nil: the lease is over, or is another's.
+func (s *State) ServedJob(lease uint64) *Job {
+	if l := s.Lease(lease); l != nil {
+		return s.jobs.servedBy(s.Job(l.Job))
+	}
+	return nil
+}
+
+// LiveCompanion returns a companion of the job that has not ended, or nil.
+func (s *State) LiveCompanion(j *Job) *Job { return s.jobs.liveCompanion(j) }
+
 // LastLease is the number of the newest lease; 0: none was ever granted.
 func (s *State) LastLease() uint64 { return s.leases.nextID - 1 }
 
 // SlotQueues of a worker, in no particular order. The list is valid until a lease of the worker ends.
 func (s *State) SlotQueues(w *Worker) []*SlotQueue { return s.leases.slotQueues[w.Num] }
 
-// UnqueuedLeases iterates over the leases of a worker that are not queued, by number. It stops after the last of
+// UnqueuedLeases iterates over the leases of a worker that have slots, by number. It stops after the last of
 // them, so the hundreds that are queued behind them cost nothing. No lease of the worker may end meanwhile.
 func (s *State) UnqueuedLeases(w *Worker) iter.Seq[*Lease] {
 	return func(yield func(*Lease) bool) {
@@ -825,7 +836,7 @@ func (s *State) UnqueuedLeases(w *Worker) iter.Seq[*Lease] {
 		}
 		for ; left > 0; ids = ids[1:] {
 			if l := s.leases.byID[ids[0]]; !l.queued {
-				if left--; !yield(l) {
+				if left--; !l.companion && !yield(l) {
 					return
 				}
 			}

@@ -27,6 +27,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 	if op.GetSpec().GetName() == "" {
 		return fmt.Errorf("%w: the job has no name", ErrInvalid)
 	}
+	if op.GetSpec().GetCompanion() != nil {
+		return fmt.Errorf("%w: companion is set, which only the coordinator may do", ErrInvalid)
+	}
 	if n := len(op.GetDependsOn()); n > maxDepends {
 		return fmt.Errorf("%w: dependsOn has %d entries, at most %d are allowed", ErrInvalid, n, maxDepends)
 	}
@@ -36,7 +39,7 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 			continue
 		}
 		dep := jobs.byID[d.GetJob()]
-		if dep == nil {
+		if dep == nil || dep.IsCompanion() {
 			return fmt.Errorf("dependsOn[%d]: job %d: %w", i, d.GetJob(), ErrNotFound)
 		}
 		if dep.Spec.GetSpace().GetMap().GetGrow() != nil && (d.Index != nil || d.GetType() == nToN) {

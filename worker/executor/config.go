@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/volley-batch/volley/internal/cluster/apirelay"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
@@ -100,6 +101,8 @@ type Agent struct {
 	// ClusterID is empty until the first session; AwaitClusterID waits for it.
 	ClusterID      func() string
 	AwaitClusterID func(context.Context) (string, error)
+	// AwaitCoordinator is for the calls of companions.
+	AwaitCoordinator apirelay.Coordinator
 	// ReadBlob reads an input file from the coordinator.
 	ReadBlob stage.Source
 	// PutOutput stores the content of an output with the coordinator; it waits for a connection.

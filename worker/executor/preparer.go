@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/worker/inputcheck"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/stage"
@@ -111,6 +112,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 	if err == nil {
 		prep.resolveProgram(&p.lookup, spec)
 		err = p.prepareGroups(ctx, j, prep, env)
+	}
+	if err == nil && spec.GetCompanion() != nil {
+		err = p.prepareCompanion(spec.GetCompanion(), prep)
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects())
@@ -290,6 +294,30 @@ func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
 		return fmt.Errorf("worker: program for tasks in images: %w", p.portableErr)
 	}
 	return nil
+}
+
+// prepareCompanion makes the worker's own program the command, whatever the job's PATH has.
+func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error {
+	if p.cfg.RemoteShell == "" {
+		return errors.New("this worker does not know the program volley: set RemoteShell in its Config")
+	}
+	if prep.program = p.cfg.RemoteShell; p.cfg.Sandbox == nil {
+		return nil
+	}
+	for _, path := range c.GetPaths() {
+		if !filepath.IsAbs(path) {
+			continue
+		}
+		prep.external = append(prep.external, path)
+		if c.GetKind() == volleyv1.CompanionKind_COMPANION_KIND_TABLE && os.Geteuid() == 0 && sandbox.PathToShow(filepath.Join(path, "part"), "") != "" {
+			return fmt.Errorf("%s would be lost, since every task has temporary directories of its own: choose a shared folder or s3://", path)
+		}
+	}
+	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })
+	if p.shellDir != "" {
+		prep.program = filepath.Join(p.shellDir, remoteShellName)
+	}
+	return p.shellErr
 }
 
 // prepareGroups prepares the node groups of a multi-node job.

@@ -20,6 +20,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/cluster/apirelay"
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -447,7 +448,7 @@ func (p *Processes) useSupervisor(j *Job) bool {
 	if p.Supervisor == nil || p.cfg.Apart == nil {
 		return p.Supervisor != nil
 	}
-	if !p.cfg.Apart(j.Number) {
+	if !p.cfg.Apart(cmp.Or(j.Spec.GetCompanion().GetJob(), j.Number)) {
 		return false
 	}
 	if err := p.Supervisor.Start(); err != nil {
@@ -540,8 +541,13 @@ func (p *Processes) asker(t *Task) limit.Requester {
 	return limit.Requester{Taker: p.Permits, Job: t.Job, Priority: t.Spec.GetPriority()}
 }
 
-// remoteShellOf returns nil unless t is a rank.
+// remoteShellOf returns nil unless t is a rank, or a companion, which calls the API on such a connection.
 func (p *Processes) remoteShellOf(t *Task) tasksocket.RemoteShell {
+	if lease := t.Lease; t.Spec.GetCompanion() != nil {
+		return func(ctx context.Context, conn net.Conn, _ []byte) error {
+			return apirelay.Serve(ctx, conn, lease, p.cfg.Agent.AwaitCoordinator)
+		}
+	}
 	if t.MultiNode == nil {
 		return nil
 	}

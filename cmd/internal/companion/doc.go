@@ -1,0 +1,8 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package companion is the process of a companion task: Volley's own program, which a worker runs with the user,
+// `env` and secrets of a job, so that it can read or write that user's paths when the client has gone.
+//
+// The coordinator's state makes a hidden job for it (coordinator/state/companion.go). Its calls go through the worker
+// (package apirelay) and count as the owner's while its lease holds (auth.CompanionGate).
+package companion
