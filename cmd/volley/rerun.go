@@ -64,7 +64,7 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 		if skips && !all && job.GetRecords().GetFailed() > 0 {
 			defer fmt.Fprintln(a.out, "to try skipped records again, run the job file again")
 		}
-		if n == 0 {
+		if n == 0 && (job == nil || client.Terminal(job.GetState())) {
 			text := "job %s: no task failed, nothing to run again; --all runs them all\n"
 			if all {
 				text = "job %s: nothing to run again\n"
@@ -76,7 +76,11 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 		if job.GetMultiNode() {
 			noun = "rank"
 		}
-		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], render.Plural(n, noun))
+		queued := render.Plural(n, noun)
+		if n == 0 {
+			queued = "its table of results is"
+		}
+		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], queued)
 		warnOfMovedTag(ctx, a.err, s, job, img)
 		if s.embedded != nil && !s.embedded.HasWorker() {
 			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])

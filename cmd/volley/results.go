@@ -76,7 +76,7 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	}
 	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, parquet or xlsx")
 	f := c.Flags()
-	f.StringVarP(&o.file, "file", "f", "", "write to this `file` instead of stdout")
+	f.StringVarP(&o.file, "file", "f", "", "write to this `file` or s3:// URL instead of stdout")
 	f.StringVar(&o.sort, "sort", "index", "sort by these `columns`, descending with - before one; metric: best first, without tasks that have no value")
 	o.addFlags(f)
 	f.StringVar(&o.plot, "plot", "", "draw the metric, or the column of --sort, into this SVG `file` instead of writing rows")
@@ -203,7 +203,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		if o.file == "" {
 			err = write(a.out)
 		} else {
-			err = outfile.Write(o.file, write)
+			err = outfile.WriteOrUpload(ctx, o.file, write)
 		}
 		if errors.Is(err, outfile.ErrDirectory) {
 			return usagef("--file %w; name a file in it", err)

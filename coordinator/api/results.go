@@ -78,13 +78,20 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	switch {
 	case !req.GetRecords() && req.GetOnlyRecordErrors():
 		return request.Invalid("only_record_errors needs records")
+	case req.GetFollow() && !proto.Equal(req, &volleyv1.ListResultsRequest{JobId: req.GetJobId(), Records: req.GetRecords(), Follow: true}):
+		return request.Invalid("follow goes only with job_id and records")
+	case req.GetFollow() && r.points.Spec.GetMultiNode() != nil:
+		return request.Invalid("follow is not for multi-node jobs, whose ranks end together")
 	case !req.GetRecords():
 	case points.DataOf(r.points.Spec) == nil:
 		return request.Invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
 	case r.dataErr != nil:
 		return request.ToStatus(fmt.Errorf("list the records of job %d: %w", r.job, r.dataErr))
-	default:
+	case !req.GetFollow():
 		return request.ToStatus(jobresults.ListRecords(l.outputs, r.job, r.points, req, stream))
+	}
+	if req.GetFollow() {
+		return request.ToStatus(jobresults.Follow(l.outputs, r.job, r.points, req.GetRecords(), stream))
 	}
 	left := req.GetLimit()
 	if left == 0 {

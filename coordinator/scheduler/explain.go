@@ -180,6 +180,11 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", j.IDString())
 		return
 	}
+	if task == nil && j.CompanionError() != "" {
+		r.Reason = what + " has failed: " + j.CompanionError()
+		r.Remedy = fmt.Sprintf("remove the cause, then `volley rerun %s`; what is done does not run again", j.IDString())
+		return
+	}
 	if task == nil {
 		r.Reason = fmt.Sprintf("%s has failed: %d of %d tasks failed", what, j.Counts().GetFailed(), j.Size)
 		if !j.Array {

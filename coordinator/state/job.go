@@ -1035,7 +1035,7 @@ func (j *Job) statusReason() string {
 	switch {
 	case j.multiNode != nil:
 		return multiNodeReason(j)
-	case j.cancel && (j.failed > 0 || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
+	case j.cancel && (j.failed > 0 || j.companionError != "" || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
 		return j.cancelReason
 	case j.companionError != "":
 		return j.companionError

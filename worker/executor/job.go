@@ -102,7 +102,7 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		return ErrStoppedBeforeStart
 	}
 	for _, v := range list {
-		if v.GetName() == remote.CredentialsSecret || v.GetName() == imagespec.LoginSecret {
+		if v.GetName() == remote.CredentialsSecret && t.Spec.GetCompanion() == nil || v.GetName() == imagespec.LoginSecret {
 			continue
 		}
 		value, ok := j.secrets[v.GetName()]

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/apirelay"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -74,6 +75,9 @@ func runProgram(ctx context.Context, socket string, args []string, programs map[
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the process ends
+	if secret := os.Getenv(remote.CredentialsSecret); secret != "" {
+		ctx = remote.WithClient(ctx, remote.NewClient(func(context.Context) (string, error) { return secret, nil }))
+	}
 	c, parent := client.New(conn), os.Getppid()
 	for {
 		served, err := c.Job(ctx, client.Ref{ID: args[1]})

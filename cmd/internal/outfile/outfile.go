@@ -3,6 +3,7 @@
 package outfile
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,11 +14,26 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // ErrDirectory is wrapped by the error of Write for a path that is a directory.
 var ErrDirectory = errors.New("it is a directory")
+
+// WriteOrUpload is Write for a path or an s3:// URL.
+func WriteOrUpload(ctx context.Context, where string, write func(io.Writer) error) error {
+	if err := destination.Check(where); err != nil {
+		return err
+	}
+	if !destination.IsURL(where) {
+		return Write(where, write)
+	}
+	if _, key, _ := strings.Cut(strings.TrimPrefix(where, "s3://"), "/"); key == "" || strings.HasSuffix(key, "/") {
+		return fmt.Errorf("%s: %w", where, ErrDirectory)
+	}
+	return destination.Write(ctx, where, destination.Options{}, write)
+}
 
 // Write writes to the file that a user named.
 //

@@ -116,6 +116,9 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			case e.err != nil:
 				return job, e.err
 			}
+			if failure := e.job.GetCompanionError(); failure != job.GetCompanionError() && !client.Terminal(e.job.GetState()) && !f.Stopping {
+				f.View.Note(f.Style.Yellow("warning: ") + render.Clean(failure) + "; the tasks run on, and their results are kept\n")
+			}
 			job = e.job
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)

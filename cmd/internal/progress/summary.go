@@ -118,6 +118,8 @@ func Summary(w io.Writer, r Report) error {
 	// The table of failures says more than the reason of the whole job.
 	if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
+	} else if j.CompanionError != "" && !slices.ContainsFunc(r.Failures, func(g *volleyv1.FailureGroup) bool { return g.GetStatusReason() == j.CompanionError }) {
+		fmt.Fprintf(&b, "  %s\n", render.Clean(j.CompanionError))
 	}
 	if text := missingMetricHint(r); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)

@@ -129,12 +129,16 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 	if l.wantsState(succeeded) && !l.req.GetOnlyRecordErrors() {
 		wanted.Union(l.states.Done)
 	}
-	at := uint64(0)
+	l.findPositions()
+	return wanted, nil
+}
+
+func (l *recordLister) findPositions() {
+	layout, at := l.points.Set.Layout(), uint64(0)
 	for r := range layout.RecordsAt(sharding.Run{Count: layout.Records()}) {
 		l.positions.Add(sharding.Move{From: r.First, To: at, Count: r.Count})
 		at += r.Count
 	}
-	return wanted, nil
 }
 
 func (l *recordLister) wantsState(s volleyv1.JobState) bool {
@@ -152,17 +156,24 @@ func (l *recordLister) readRows(ctx context.Context, wanted *sharding.Bitmap) er
 	}
 	// Earlier jobs have given only records that are done.
 	if Intersection(wanted, l.states.Done).Len() > 0 {
-		for _, e := range l.states.Earlier {
-			numbers, err := ReadRenumbering(ctx, l.outputs.Blobs, e, records)
-			if err != nil {
-				return err
-			}
-			if err := EachEarlierRow(ctx, l.outputs.Blobs, e, numbers, add); err != nil {
-				return err
-			}
+		if err := l.eachEarlierRow(ctx, add); err != nil {
+			return err
 		}
 	}
 	return EachRow(ctx, l.outputs.Blobs, l.states.Chunks, add)
+}
+
+func (l *recordLister) eachEarlierRow(ctx context.Context, add func(rows.Entry) error) error {
+	for _, e := range l.states.Earlier {
+		numbers, err := ReadRenumbering(ctx, l.outputs.Blobs, e, l.points.Set.Records())
+		if err != nil {
+			return err
+		}
+		if err := EachEarlierRow(ctx, l.outputs.Blobs, e, numbers, add); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // eachBatch calls f with batches of the wanted records that are in the requested

@@ -73,7 +73,7 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		return nil, request.Invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkCommand, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
+		checkSize, checkResultTable, checkCommand, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
 		checkDefinitionFields, CheckAwsJob, checkProvenance,
 	} {
 		if err := check(spec); err != nil {
@@ -513,6 +513,7 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 	for n, v := range spec.GetSecrets() {
 		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
 			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetOutputs().GetTo()) ||
+			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetResults().GetTo()) ||
 			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
 		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
 			return err

@@ -3,6 +3,7 @@
 package export
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -82,6 +83,20 @@ func (g *columnGroup) lookUpOrAdd(name string) *column {
 	g.byName[c.name], g.list = len(g.list), append(g.list, c)
 	g.next = len(g.list)
 	return c
+}
+
+// clone copies all that a layout writes to. c may be nil.
+func (c *column) clone() *column {
+	if c == nil {
+		return nil
+	}
+	copied := *c
+	copied.element, copied.anyMember = c.element.clone(), c.anyMember.clone()
+	copied.members = columnGroup{byName: maps.Clone(c.members.byName)}
+	for _, m := range c.members.list {
+		copied.members.list = append(copied.members.list, m.clone())
+	}
+	return &copied
 }
 
 // fixedName is the name of a column that every task may have, and empty for a parameter or an output,

@@ -90,14 +90,14 @@ func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Opti
 	if f.hasHeader() {
 		info.Gathered = l.gatheredNames()
 	}
-	if info.Escaped, err = writeRows(w, f, sp, l, o); err != nil {
+	if info.Escaped, err = writeRows(w, f, sp.each, l, o); err != nil {
 		return info, fmt.Errorf("write results: %w", err)
 	}
 	return info, nil
 }
 
 // writeRows is the second pass. It returns Info.Escaped.
-func writeRows(w io.Writer, f Format, sp *spool, l *layout, o Options) (escaped uint64, err error) {
+func writeRows(w io.Writer, f Format, eachRow func(func([]cell) error) error, l *layout, o Options) (escaped uint64, err error) {
 	compressed, err := compressFor(o.FileName, w)
 	if err != nil {
 		return 0, err
@@ -127,7 +127,7 @@ func writeRows(w io.Writer, f Format, sp *spool, l *layout, o Options) (escaped 
 	default:
 		e = newTable(buf, l.columns, o)
 	}
-	if err := sp.each(func(cells []cell) error { return e.row(l.arrange(cells)) }); err != nil {
+	if err := eachRow(func(cells []cell) error { return e.row(l.arrange(cells)) }); err != nil {
 		return 0, err
 	}
 	if err := e.close(); err != nil {

@@ -27,6 +27,8 @@ type spool struct {
 	file  *os.File
 	buf   *bufio.Writer
 	rows  uint64
+	// reader is nil until the first row is read back. No row is added after that.
+	reader *bufio.Reader
 	// row is a buffer.
 	row []byte
 }
@@ -60,7 +62,12 @@ func (s *spool) add(cells []cell) error {
 }
 
 // each reads the rows back in order, once.
-func (s *spool) each(do func([]cell) error) error {
+func (s *spool) each(do func([]cell) error) error { return s.eachOfNext(s.rows, do) }
+
+func (s *spool) beginReading() error {
+	if s.reader != nil {
+		return nil
+	}
 	var r io.Reader = &s.mem
 	if s.file != nil {
 		if err := s.buf.Flush(); err != nil {
@@ -71,10 +78,19 @@ func (s *spool) each(do func([]cell) error) error {
 		}
 		r = io.MultiReader(&s.mem, s.file)
 	}
-	in := bufio.NewReaderSize(r, 256<<10)
+	s.reader = bufio.NewReaderSize(r, 256<<10)
+	return nil
+}
+
+// eachOfNext reads so many more rows back.
+func (s *spool) eachOfNext(count uint64, do func([]cell) error) error {
+	if err := s.beginReading(); err != nil {
+		return err
+	}
+	in := s.reader
 	var size [8]byte
 	var cells []cell
-	for range s.rows {
+	for range count {
 		_, err := io.ReadFull(in, size[:])
 		if err == nil {
 			n := int(binary.LittleEndian.Uint64(size[:]))

@@ -174,6 +174,9 @@ var jobFields = []field[jobSpec]{
 		example: "stop: asha", read: readStop,
 	},
 	{
+		key: "results", typ: "mapping", doc: "Writes the results as a table in parts while the job runs: see docs/results.md.", example: "results: {to: labels}", read: readResultTable,
+	},
+	{
 		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; among your own jobs, higher runs first.", example: "priority: 10",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			v, _ := d.integer(n, path, 0, 9999)

@@ -120,6 +120,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		l.loadVariables(root)
 	}
 	checkGPUVariables(l.report, spec, root)
+	resolveResultTable(l.report, spec, root)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
 	if err := l.loadSpace(ctx, root); err != nil {
@@ -251,6 +252,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	}
 	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
 	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
+	dir.resultTable = l.Spec.GetResults().GetTo()
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
 	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
 		return nil, err

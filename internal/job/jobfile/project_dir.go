@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,6 +39,8 @@ type projectDir struct {
 	base string
 	// inPlace says that the job has a workdir, so that inputs are not copied.
 	inPlace bool
+	// resultTable is results.to, whose parts are never inputs.
+	resultTable string
 	// isMap says that tasks report rows in results.jsonl.
 	isMap bool
 	// jobFile is never an input. Otherwise every edit of it (more points, say)
@@ -128,7 +131,14 @@ func (pd *projectDir) rel(p string) string { return relOrAbs(pd.dir, p) }
 // job may depend on. The outputs of earlier tasks are allowed.
 func (pd *projectDir) isVolleyState(abs string) bool {
 	_, below, ok := strings.Cut("/"+pd.rel(abs)+"/", "/.volley/")
-	return ok && !strings.HasPrefix(below, "worker/work/")
+	return ok && !strings.HasPrefix(below, "worker/work/") || pd.isPartOfResults(abs)
+}
+
+// isPartOfResults reports whether a path is written for results.to. Other files in that folder count as anywhere.
+func (pd *projectDir) isPartOfResults(abs string) bool {
+	below, ok := strings.CutPrefix(abs, pd.resultTable+"/")
+	name, _, _ := strings.Cut(below, "/")
+	return ok && pd.resultTable != "" && tablefolder.IsOwnName(name)
 }
 
 // isImage reports whether a path is the job's image, or in it.

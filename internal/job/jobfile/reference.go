@@ -39,6 +39,7 @@ func sections() []section {
 		{"dependsOn[]", "", rowsOf(dependencyFields)},
 		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
+		{"results", "", rowsOf(resultTableFields)},
 		{"metric", "", rowsOf(metricFields)},
 		{"stop", "`stop: asha` is short for `stop: {rule: asha}`.", rowsOf(stopFields)},
 		{"checkpoint", "", rowsOf(checkpointFields)},

@@ -106,7 +106,7 @@ func (w *watcher) eachUnwatched(ctx context.Context, top string, visit func(file
 // isCovered reports whether a path needs no further watching: it is an input,
 // belongs to the records of a map, or is ignored.
 func (w *watcher) isCovered(path string, dir bool) bool {
-	return w.inputs.items[path] != nil || path == w.jobFile || w.isImage(path) || w.sidecars[path] || w.data != nil && w.data.set.HasFile(path) || w.isIgnored(path, dir, false)
+	return w.inputs.items[path] != nil || path == w.jobFile || w.isPartOfResults(path) || w.isImage(path) || w.sidecars[path] || w.data != nil && w.data.set.HasFile(path) || w.isIgnored(path, dir, false)
 }
 
 // watchDoubtful leaves to pathWatcher the paths that tasks may read in place or write. The project as a

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobresults
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// The pause between two rounds of a follower grows with the job, since a round reads the states of all started tasks.
+const (
+	followPause         = 100 * time.Millisecond
+	followPausePerBlock = 500 * time.Microsecond
+)
+
+// follower sends each task or record of a job once, when it has succeeded. It reads each row of a map once.
+type follower struct {
+	outputs *OutputStore
+	job     uint64
+	points  *points.Points
+	stream  grpc.ServerStreamingServer[volleyv1.ListResultsResponse]
+
+	sent sharding.Set // tasks or records
+	// The rows of earlier jobs, of the first blobsRead chunks, and rowsRead more have been read.
+	hasReadEarlier      bool
+	blobsRead, rowsRead int
+	// early has the rows that were read before their record or its task had succeeded.
+	early map[uint64][]byte
+}
+
+// Follow answers a ListResults with `follow`. For records, p must have the data set open.
+func Follow(outputs *OutputStore, job uint64, p *points.Points, records bool, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
+	f := &follower{outputs: outputs, job: job, points: p, stream: stream, early: map[uint64][]byte{}}
+	sendNew := f.sendNewTasks
+	if records {
+		sendNew = f.sendNewRecords
+	}
+	ctx := stream.Context()
+	var before, counts [2]uint64
+	for first := true; ; first = false {
+		progress, ended := &Progress{ID: job, Spec: p.Spec}, false
+		err := request.ViewJobByNumber(ctx, outputs.engine, job, func(_ *state.State, j *state.Job) {
+			progress.Size, progress.Blocks, ended = j.Size, j.Blocks(), j.Terminal() || j.TasksEnded()
+			before, counts = counts, [2]uint64{j.Counts().GetSucceeded(), j.RecordCounts().GetDone()}
+		})
+		if err == nil && (first || ended || counts != before) {
+			err = sendNew(ctx, progress, ended)
+		}
+		if err != nil || ended {
+			return err
+		}
+		if err := stream.Send(&volleyv1.ListResultsResponse{CaughtUp: true}); err != nil {
+			return err
+		}
+		if err := clock.Sleep(ctx, followPause+time.Duration(len(progress.Blocks))*followPausePerBlock); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *follower) sendNewTasks(ctx context.Context, progress *Progress, _ bool) error {
+	if err := ReadProgress(ctx, f.outputs.engine, []*Progress{progress}, false); err != nil {
+		return err
+	}
+	fresh := progress.Done
+	fresh.Subtract(&f.sent)
+	f.sent.Union(fresh)
+	for !fresh.Empty() {
+		var batch []*volleyv1.Child
+		var stored StoredOutputs
+		if err := request.ViewJobByNumber(ctx, f.outputs.engine, f.job, func(st *state.State, j *state.Job) {
+			size := 0
+			for index := range fresh.All() {
+				task := st.Task(j, index)
+				batch, size = append(batch, task), size+len(task.GetOutput())+stored.Add(j, task)
+				if len(batch) == RowBatch || size >= RowBytes {
+					break
+				}
+			}
+		}); err != nil {
+			return err
+		}
+		fresh.PopFront(uint64(len(batch)))
+		f.outputs.Fill(ctx, stored)
+		for _, task := range batch {
+			task.Params = f.points.Params(task.GetIndex())
+		}
+		if err := SendRows(f.stream, batch, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended bool) (err error) {
+	layout := f.points.Set.Layout()
+	l := &recordLister{engine: f.outputs.engine, outputs: f.outputs, job: f.job, points: f.points, entries: rows.NewSorter(rows.SorterMemory)}
+	defer l.entries.Close()
+	l.findPositions()
+	if l.states, err = ReadRecordStates(ctx, l.engine, progress, layout, false); err != nil {
+		return err
+	}
+	fresh := l.states.Done.Clone()
+	if !ended && !dataset.HasShards(f.points.Spec.GetSpace().GetMap()) { // the task's result is part of the row
+		fresh = Intersection(fresh, RecordsOfTasks(layout, progress.Done))
+	}
+	for run := range f.sent.Ranges() {
+		fresh.Remove(run)
+	}
+	if err := f.readNewRows(ctx, l, fresh); err != nil {
+		return fmt.Errorf("read the rows of job %d: %w", f.job, err)
+	}
+	var sent sharding.Set
+	for run := range fresh.Runs() {
+		sent.AddRange(run.First, run.Count)
+	}
+	f.sent.Union(&sent)
+	return l.eachBatch(ctx, fresh, func(batch []*volleyv1.Child) error {
+		if err := l.addFields(batch); err != nil {
+			return err
+		}
+		return SendRows(f.stream, batch, 0)
+	})
+}
+
+// readNewRows gives l the rows of the fresh records.
+func (f *follower) readNewRows(ctx context.Context, l *recordLister, fresh *sharding.Bitmap) error {
+	add := func(e rows.Entry) error {
+		switch {
+		case e.Failed || f.sent.Contains(e.Record):
+		case e.Record < f.points.Set.Records() && fresh.Contains(e.Record):
+			return l.entries.Add(e)
+		default:
+			f.early[e.Record] = bytes.Clone(e.Text)
+		}
+		return nil
+	}
+	early := f.early
+	f.early = map[uint64][]byte{}
+	for record, text := range early {
+		if err := add(rows.Entry{Record: record, Text: text}); err != nil {
+			return err
+		}
+	}
+	if !f.hasReadEarlier {
+		f.hasReadEarlier = true
+		if err := l.eachEarlierRow(ctx, add); err != nil {
+			return err
+		}
+	}
+	// Rows that were read while the state held them may be in blobs now, in the same order.
+	for _, chunk := range l.states.Chunks[min(f.blobsRead, len(l.states.Chunks)):] {
+		inChunk := 0
+		if err := EachRow(ctx, f.outputs.Blobs, []state.RowChunk{chunk}, func(e rows.Entry) error {
+			inChunk++
+			if inChunk <= f.rowsRead {
+				return nil
+			}
+			f.rowsRead++
+			return add(e)
+		}); err != nil {
+			return err
+		}
+		if chunk.Digest != "" {
+			f.blobsRead, f.rowsRead = f.blobsRead+1, f.rowsRead-inChunk
+		}
+	}
+	return nil
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobspec
+
+import (
+	"path/filepath"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/data/destination"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func checkResultTable(spec *volleyv1.JobSpec) error {
+	table := spec.GetResults()
+	switch to := table.GetTo(); {
+	case table == nil:
+	case spec.GetSpace() == nil || spec.GetMultiNode() != nil:
+		return request.Invalid("results is for arrays, sweeps and maps without multi_node")
+	case destination.Check(to) != nil || !destination.IsURL(to) && !filepath.IsAbs(to):
+		return request.Invalid("results.to %q: want an absolute path or an s3:// URL", request.Clip(to))
+	case table.GetFormat() != "parquet" && table.GetFormat() != "jsonl":
+		return request.Invalid("results.format %q: want parquet or jsonl", request.Clip(table.GetFormat()))
+	}
+	return nil
+}

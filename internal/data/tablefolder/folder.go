@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+const (
+	// receiptFolder begins with an underscore, so that pyarrow, Spark and maps leave it out.
+	receiptFolder = "_volley"
+	receiptSuffix = ".rows"
+)
+
+var partName = lazyregexp.New(`^part-\d+-\d+-[A-Z2-7]{8}\.(parquet|jsonl)$`)
+
+// IsOwnName reports whether an entry of a table's folder is named like those that a Writer makes.
+func IsOwnName(name string) bool {
+	return name == receiptFolder || partName.MatchString(name) || strings.HasPrefix(name, atomicfile.Prefix)
+}
+
+// receipt says what a part has.
+type receipt struct {
+	JobName string `json:"job"`
+	// Columns is the signature of export.Parts.
+	Columns   string   `json:"columns"`
+	RowHashes []uint64 `json:"rows"`
+}
+
+// folder is the path or URL of a table.
+type folder string
+
+func (f folder) partPath(part string) string { return destination.Join(string(f), part) }
+
+func (f folder) receiptPath(part string) string {
+	return f.partPath(receiptFolder + "/" + part + receiptSuffix)
+}
+
+// listParts returns the names that have a receipt, and for each whether the part is there.
+func (f folder) listParts(ctx context.Context) (map[string]bool, error) {
+	files, err := destination.List(ctx, string(f))
+	if err != nil {
+		return nil, err
+	}
+	receipts, err := destination.List(ctx, f.partPath(receiptFolder))
+	if err != nil {
+		return nil, err
+	}
+	parts := map[string]bool{}
+	for _, e := range receipts {
+		if part, ok := strings.CutSuffix(e.Name, receiptSuffix); ok && partName.MatchString(part) {
+			parts[part] = false
+		}
+	}
+	for _, e := range files {
+		if _, hasReceipt := parts[e.Name]; hasReceipt {
+			parts[e.Name] = true
+		} else if partName.MatchString(e.Name) {
+			return nil, fmt.Errorf("%s is not listed in %s, so its rows might be there twice: remove it", f.partPath(e.Name), receiptFolder)
+		}
+	}
+	return parts, nil
+}
+
+// readReceipt refuses the part of a job with another name.
+func (f folder) readReceipt(ctx context.Context, part, jobName string) (r receipt, _ error) {
+	file, err := destination.Open(ctx, f.receiptPath(part))
+	if err != nil {
+		return r, err
+	}
+	defer file.Close()
+	if err := json.NewDecoder(file).Decode(&r); err != nil {
+		return r, fmt.Errorf("read %s: %w", f.receiptPath(part), err)
+	}
+	if r.JobName != jobName {
+		return r, fmt.Errorf("%s has the table of the job %q: choose another folder, or remove that one", f, r.JobName)
+	}
+	return r, nil
+}
+
+func (f folder) writePart(ctx context.Context, part string, r receipt, write func(io.Writer) error) error {
+	if !destination.IsURL(string(f)) {
+		if err := makeFolderLikeParent(f.partPath(receiptFolder)); err != nil {
+			return err
+		}
+	}
+	if err := destination.Write(ctx, f.receiptPath(part), destination.Options{}, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }); err != nil {
+		return err
+	}
+	return destination.Write(ctx, f.partPath(part), destination.Options{}, write)
+}
+
+// makeFolderLikeParent makes the missing folders of a path. Where everybody may replace them, everybody may write to
+// them too, since in a sandbox the next writer has another user id.
+func makeFolderLikeParent(path string) error {
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := makeFolderLikeParent(filepath.Dir(path)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, 0o777); err != nil {
+		return err
+	}
+	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode()&(0o002|fs.ModeSticky) == 0o002 {
+		_ = os.Chmod(path, parent.Mode()) // some file systems have no permissions
+	}
+	return nil
+}

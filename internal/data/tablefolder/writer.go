@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/export"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// A part ends at either of these.
+const (
+	partBytes = 64 << 20 // of its rows as JSON
+	partRows  = 500_000
+)
+
+// ErrColumnsChanged says that new rows do not fit the parts so far. A new Writer has to get all rows.
+var ErrColumnsChanged = errors.New("the columns have changed")
+
+// Options say which table is written.
+type Options struct {
+	// To is a path or an s3:// URL.
+	To     string
+	Format export.Format
+	Rows   export.RowKind
+	// Jobs of one name continue each other's table. JobID is a number.
+	JobName, JobID string
+	// CheckLease is called just before a part appears or is deleted, and fails if another writer may have taken over.
+	CheckLease func(context.Context) error
+}
+
+// Writer writes one table. After an error it can only be closed.
+type Writer struct {
+	options Options
+	folder  folder
+	rows    *export.Parts
+	// pending are the rows since the last Flush.
+	pending      []pendingRow
+	pendingBytes int
+	// columns is the signature of all parts; empty before the first Flush.
+	columns string
+	// parts were kept or written.
+	parts map[string]bool
+}
+
+type pendingRow struct {
+	hash  uint64
+	bytes int
+}
+
+// NewWriter touches no file yet. The caller closes the writer.
+func NewWriter(o Options) *Writer {
+	return &Writer{options: o, folder: folder(o.To), rows: export.NewParts(o.Format, o.Rows), parts: map[string]bool{}}
+}
+
+// Close drops the rows that were not flushed.
+func (w *Writer) Close() { w.rows.Discard() }
+
+// Add takes a row. After the first Flush it writes a part whenever one is full.
+func (w *Writer) Add(ctx context.Context, row *volleyv1.Child) error {
+	hash := xxhash.NewWithSeed(xxhash.Sum64String(row.GetParams()))
+	_, _ = hash.WriteString(row.GetOutput()) // never fails
+	size := len(row.GetParams()) + len(row.GetOutput())
+	w.pending, w.pendingBytes = append(w.pending, pendingRow{hash.Sum64(), size}), w.pendingBytes+size
+	if err := w.rows.Add(row); err != nil || w.columns == "" || !isPartFull(len(w.pending), w.pendingBytes) {
+		return err
+	}
+	return w.Flush(ctx)
+}
+
+func isPartFull(rows, bytes int) bool { return rows >= partRows || bytes >= partBytes }
+
+// Flush makes the table have the rows that were added so far, if there are any, and no others.
+func (w *Writer) Flush(ctx context.Context) error {
+	if len(w.pending) == 0 {
+		return nil
+	}
+	columns, err := w.rows.FixColumns()
+	if err != nil {
+		return err
+	}
+	missing := make(map[uint64]int, len(w.pending)) // records may be equal
+	for _, row := range w.pending {
+		missing[row.hash]++
+	}
+	if w.columns == "" {
+		w.columns = columns
+		err = w.keepValidParts(ctx, missing)
+	} else if columns != w.columns {
+		err = ErrColumnsChanged
+	}
+	for err == nil && len(w.pending) > 0 {
+		err = w.writeNextPart(ctx, missing)
+	}
+	w.rows.Discard()
+	w.pending, w.pendingBytes = nil, 0
+	return err
+}
+
+// keepValidParts takes the rows of the parts that may stay out of missing, and deletes the other parts.
+func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) error {
+	found, err := w.folder.listParts(ctx)
+	if err != nil {
+		return err
+	}
+	for _, part := range slices.Sorted(maps.Keys(found)) {
+		if !found[part] {
+			continue // its receipt stays until Finish, in case that a lost writer still uploads it
+		}
+		r, err := w.folder.readReceipt(ctx, part, w.options.JobName)
+		if err != nil {
+			return err
+		}
+		if r.Columns == w.columns {
+			w.parts[part] = takeAllOrNone(missing, r.RowHashes)
+		}
+		if !w.parts[part] {
+			if err := w.deletePart(ctx, part); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// takeAllOrNone counts the hashes down, unless one of them is lacking.
+func takeAllOrNone(counts map[uint64]int, hashes []uint64) bool {
+	for n, hash := range hashes {
+		if counts[hash] == 0 {
+			for _, taken := range hashes[:n] {
+				counts[taken]++
+			}
+			return false
+		}
+		counts[hash]--
+	}
+	return true
+}
+
+func (w *Writer) deletePart(ctx context.Context, part string) error {
+	if err := w.options.CheckLease(ctx); err != nil {
+		return err
+	}
+	if err := destination.Remove(ctx, w.folder.partPath(part)); err != nil {
+		return err
+	}
+	return destination.Remove(ctx, w.folder.receiptPath(part))
+}
+
+// writeNextPart takes pending rows until the missing ones among them fill a part.
+func (w *Writer) writeNextPart(ctx context.Context, missing map[uint64]int) error {
+	r := receipt{JobName: w.options.JobName, Columns: w.columns}
+	var wanted []bool
+	for size := 0; len(w.pending) > 0 && !isPartFull(len(r.RowHashes), size); w.pending = w.pending[1:] {
+		row := w.pending[0]
+		wanted = append(wanted, missing[row.hash] > 0)
+		if missing[row.hash] > 0 {
+			missing[row.hash]--
+			r.RowHashes, size = append(r.RowHashes, row.hash), size+row.bytes
+		}
+	}
+	if len(r.RowHashes) == 0 {
+		return nil
+	}
+	part := fmt.Sprintf("part-%s-%05d-%.8s.%s", w.options.JobID, len(w.parts), rand.Text(), w.options.Format)
+	w.parts[part] = true
+	return w.folder.writePart(ctx, part, r, func(file io.Writer) error {
+		if err := w.rows.WriteNext(file, wanted); err != nil {
+			return err
+		}
+		return w.options.CheckLease(ctx)
+	})
+}
+
+// Finish is the last Flush. It also checks that all parts are still there, and deletes what lost writers have left.
+func (w *Writer) Finish(ctx context.Context) error {
+	if err := w.Flush(ctx); err != nil || w.columns == "" {
+		return err
+	}
+	found, err := w.folder.listParts(ctx)
+	if err != nil {
+		return err
+	}
+	for part, isOurs := range w.parts {
+		if isOurs && !found[part] {
+			return fmt.Errorf("%s was removed while the job ran", w.folder.partPath(part))
+		}
+	}
+	for part, isThere := range found {
+		if w.parts[part] {
+			continue
+		}
+		if isThere {
+			if _, err := w.folder.readReceipt(ctx, part, w.options.JobName); err != nil {
+				return err
+			}
+		}
+		if err := w.deletePart(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}

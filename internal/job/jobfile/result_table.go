@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+var tableFormats = []string{string(export.Parquet), string(export.JSONL)}
+
+var resultTableFields = []field[*volleyv1.ResultTable]{
+	{
+		key: "to", typ: "path | URL", def: "required", doc: "A folder, or an `s3://` prefix, which is written with your credentials.", example: "to: s3://lab/embeddings",
+		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
+			var ok bool
+			t.To, ok = d.text(n, path)
+			switch err := destination.Check(t.To); {
+			case !ok:
+			case err != nil:
+				d.errorf(n, path, "", "%s: %v", path, err)
+			case t.To == "":
+				d.errorf(n, path, "", "%s is empty", path)
+			case strings.ContainsAny(t.To, "{}*$") || t.To[0] == '~':
+				d.errorf(n, path, "write out the one folder for all tasks", "%s cannot contain placeholders, wildcards, variables or ~", path)
+			}
+		},
+	},
+	{
+		key: "format", typ: "parquet | jsonl", def: "parquet", doc: "Of the parts. A folder whose name ends in `.jsonl` gets JSON lines.", example: "format: jsonl",
+		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
+			t.Format, _ = oneOf(d, n, path, false, tableFormats, tableFormats)
+		},
+	},
+}
+
+func readResultTable(d *decoder, n *node, path string, s jobSpec) {
+	s.Results = &volleyv1.ResultTable{}
+	if readFields(d, n, path, resultTableFields, s.Results) {
+		requireKeys(d, n, path, resultTableFields, "to")
+	}
+	switch named, err := export.FormatOfFile(strings.TrimRight(s.Results.To, "/")); {
+	case s.Results.Format != "":
+	case named == export.JSONL:
+		s.Results.Format = string(export.JSONL)
+	case err == nil && (named == export.Table || named == export.Parquet):
+		s.Results.Format = string(export.Parquet)
+	default:
+		d.errorf(n.get("to"), path+".to", "for one file in another format, use `volley results JOB --file FILE`", "%s.to is a folder of Parquet or JSON lines", path)
+	}
+}
+
+// resolveResultTable makes results.to absolute, and checks it against the rest of the job.
+func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
+	const path = "results.to"
+	table, n := spec.GetResults(), root.get("results").get("to")
+	if table == nil {
+		return
+	}
+	resolve := func(where string) string {
+		switch {
+		case destination.IsURL(where):
+			return strings.TrimRight(where, "/")
+		case filepath.IsAbs(where):
+			return filepath.Clean(where)
+		}
+		return filepath.Join(spec.GetSubmitDir(), where)
+	}
+	table.To = resolve(table.To)
+	over, somePart := spec.GetSpace().GetMap().GetOver(), destination.Join(table.To, "part-1."+table.Format)
+	switch info, err := os.Stat(table.To); {
+	case spec.GetSpace() == nil || spec.GetMultiNode() != nil:
+		r.errorf(n, path, "use `volley results JOB --file FILE`", "results is for arrays, sweeps and maps without multiNode")
+	case err == nil && !info.IsDir():
+		r.errorf(n, path, "the table is a folder of parts", "%s: %s is a file", path, clip(n.text, 200))
+	case over != "" && provenance.Ignores([]string{resolve(over)}, somePart):
+		r.errorf(n, path, "choose another folder", "%s: the next run would read the results as records of map.over", path)
+	}
+}
