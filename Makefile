@@ -299,6 +299,12 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
 	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
 
+.PHONY: bench-tables
+bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' @PINS
+	.bench/venv/bin/python -B bench/tables/embeddings.py $(TABLES)
+
 .PHONY: bench-limits
 bench-limits: ## Compare how limits are kept with Redis, gubernator and others; writes docs/performance.md (LIMITS='-rounds 1')
 	@command -v redis-server >/dev/null || { [ "$$(id -u)" = 0 ] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends redis-server; }

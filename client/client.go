@@ -357,12 +357,12 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 // checkKnowsWrittenValues refuses a cluster that would leave formats as text, or lose the names of parameters.
 func (c *Client) checkKnowsWrittenValues(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
 	hasWrittenName := func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" }
-	if !spec.GetHasFormats() && !slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName) {
+	if spec.GetResults() == nil && !spec.GetHasFormats() && !slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName) {
 		return nil
 	}
 	info, err := c.ServerInfo(ctx)
 	if err == nil && !info.GetKnowsWrittenValues() {
-		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for formats such as {index:03d}, and for names of parameters such as model.depth: upgrade them"}
+		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for `results`, for formats such as {index:03d}, and for names of parameters such as model.depth: upgrade them"}
 	}
 	return err
 }

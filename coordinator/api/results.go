@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // resultLister lists the tasks of a job with their results.
@@ -80,7 +81,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return request.Invalid("only_record_errors needs records")
 	case req.GetFollow() && !proto.Equal(req, &volleyv1.ListResultsRequest{JobId: req.GetJobId(), Records: req.GetRecords(), Follow: true}):
 		return request.Invalid("follow goes only with job_id and records")
-	case req.GetFollow() && r.points.Spec.GetMultiNode() != nil:
+	case req.GetFollow() && sharding.TasksAreRanks(r.points.Spec):
 		return request.Invalid("follow is not for multi-node jobs, whose ranks end together")
 	case !req.GetRecords():
 	case points.DataOf(r.points.Spec) == nil:

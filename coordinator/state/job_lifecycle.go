@@ -46,7 +46,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 			return
 		}
 	}
-	over := j.succeeded+j.failed == j.Size && !j.AwaitsRecords()
+	over := j.TasksEnded()
 	if j.multiNode != nil {
 		lc.multiNode.advance(j)
 		over = j.multiNode.Done()
@@ -240,7 +240,8 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 		j.cancelledBy = op.GetUser()
 	}
 	j.cancel, j.terminate = true, j.terminate || op.GetTerminate()
-	lc.cancelCompanions(j, !j.TasksEnded())
+	byFailures := j.Spec.GetMaxFailures() != nil && why == tooManyFailures(j)
+	lc.cancelCompanions(j, byFailures || !j.TasksEnded())
 	if j.multiNode != nil {
 		lc.multiNode.cancel(j)
 	} else {

@@ -50,11 +50,16 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
 	{folder: "cmd/internal/plot", allow: []string{"internal"}, reason: "numbers in, a picture out"},
+	{folder: "internal/data/tablefolder", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
+	{
+		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
+		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
+	},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
@@ -352,7 +357,7 @@ var layers = []layer{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query", "cmd/internal/plot",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/submit",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},

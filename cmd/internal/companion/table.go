@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -27,6 +28,7 @@ const rewritePauseFactor = 10
 
 // WriteTable is the Program for JobSpec.results.
 func WriteTable(ctx context.Context, t Task) error {
+	ctx = remote.WithWaitForServer(ctx)
 	for {
 		if err := writeUntilColumnsChange(ctx, t); !errors.Is(err, tablefolder.ErrColumnsChanged) {
 			return err
@@ -54,7 +56,7 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 		case errors.Is(err, io.EOF):
 			return table.Finish(ctx)
 		case len(m.GetRows()) > 0:
-			err = addRows(ctx, table, m.GetRows(), t.Spec.GetSpace().GetArray() != nil)
+			err = addRows(ctx, table, m.GetRows(), t.Spec.GetSpace().GetArray() > 0)
 		case m.GetCaughtUp() && time.Now().After(nextFlush):
 			err = table.Flush(ctx)
 			nextFlush = time.Now().Add(min(max(time.Since(began)/2, minPartInterval), maxPartInterval))

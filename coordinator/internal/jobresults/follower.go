@@ -34,9 +34,9 @@ type follower struct {
 	stream  grpc.ServerStreamingServer[volleyv1.ListResultsResponse]
 
 	sent sharding.Set // tasks or records
-	// The rows of earlier jobs, of the first blobsRead chunks, and rowsRead more have been read.
-	hasReadEarlier      bool
-	blobsRead, rowsRead int
+	// hasReadEarlier is about the rows of earlier jobs, and cursor about those of this one.
+	hasReadEarlier bool
+	cursor         RowCursor
 	// early has the rows that were read before their record or its task had succeeded.
 	early map[uint64][]byte
 }
@@ -54,6 +54,7 @@ func Follow(outputs *OutputStore, job uint64, p *points.Points, records bool, st
 		progress, ended := &Progress{ID: job, Spec: p.Spec}, false
 		err := request.ViewJobByNumber(ctx, outputs.engine, job, func(_ *state.State, j *state.Job) {
 			progress.Size, progress.Blocks, ended = j.Size, j.Blocks(), j.Terminal() || j.TasksEnded()
+			p.SetAdded(j.AddedRecords())
 			before, counts = counts, [2]uint64{j.Counts().GetSucceeded(), j.RecordCounts().GetDone()}
 		})
 		if err == nil && (first || ended || counts != before) {
@@ -94,7 +95,9 @@ func (f *follower) sendNewTasks(ctx context.Context, progress *Progress, _ bool)
 			return err
 		}
 		fresh.PopFront(uint64(len(batch)))
-		f.outputs.Fill(ctx, stored)
+		if err := f.outputs.fillAndCheck(ctx, stored); err != nil {
+			return err
+		}
 		for _, task := range batch {
 			task.Params = f.points.Params(task.GetIndex())
 		}
@@ -109,6 +112,7 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 	layout := f.points.Set.Layout()
 	l := &recordLister{engine: f.outputs.engine, outputs: f.outputs, job: f.job, points: f.points, entries: rows.NewSorter(rows.SorterMemory)}
 	defer l.entries.Close()
+	l.req = &volleyv1.ListResultsRequest{Follow: true}
 	l.findPositions()
 	if l.states, err = ReadRecordStates(ctx, l.engine, progress, layout, false); err != nil {
 		return err
@@ -157,26 +161,9 @@ func (f *follower) readNewRows(ctx context.Context, l *recordLister, fresh *shar
 	}
 	if !f.hasReadEarlier {
 		f.hasReadEarlier = true
-		if err := l.eachEarlierRow(ctx, add); err != nil {
+		if err := EachReusedRow(ctx, f.outputs.Blobs, l.states.Earlier, f.points.Set.Records(), add); err != nil {
 			return err
 		}
 	}
-	// Rows that were read while the state held them may be in blobs now, in the same order.
-	for _, chunk := range l.states.Chunks[min(f.blobsRead, len(l.states.Chunks)):] {
-		inChunk := 0
-		if err := EachRow(ctx, f.outputs.Blobs, []state.RowChunk{chunk}, func(e rows.Entry) error {
-			inChunk++
-			if inChunk <= f.rowsRead {
-				return nil
-			}
-			f.rowsRead++
-			return add(e)
-		}); err != nil {
-			return err
-		}
-		if chunk.Digest != "" {
-			f.blobsRead, f.rowsRead = f.blobsRead+1, f.rowsRead-inChunk
-		}
-	}
-	return nil
+	return f.cursor.EachNewRow(ctx, f.outputs.Blobs, l.states.Chunks, add)
 }

@@ -240,8 +240,13 @@ func (s *OutputStore) packBlob(ctx context.Context, held []state.HeldOutput) (er
 // Fill reads the outputs into their rows, outside the engine. A row whose
 // output is lost says so in its last attempt's reason.
 func (s *OutputStore) Fill(ctx context.Context, stored StoredOutputs) {
+	_ = s.fillAndCheck(ctx, stored)
+}
+
+// fillAndCheck is Fill, and also returns an error if an output is missing.
+func (s *OutputStore) fillAndCheck(ctx context.Context, stored StoredOutputs) (missing error) {
 	if len(stored) == 0 {
-		return
+		return nil
 	}
 	files := s.NewReader()
 	defer files.Close()
@@ -258,7 +263,9 @@ func (s *OutputStore) Fill(ctx context.Context, stored StoredOutputs) {
 			}
 			a.Reason += "its results cannot be read: " + err.Error()
 		}
+		missing = fmt.Errorf("read the results of task %d: %w", r.task.GetIndex(), err)
 	}
+	return missing
 }
 
 // Digests returns the digests of the blobs that hold results, their files, rows and the data

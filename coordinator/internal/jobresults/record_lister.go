@@ -156,24 +156,11 @@ func (l *recordLister) readRows(ctx context.Context, wanted *sharding.Bitmap) er
 	}
 	// Earlier jobs have given only records that are done.
 	if Intersection(wanted, l.states.Done).Len() > 0 {
-		if err := l.eachEarlierRow(ctx, add); err != nil {
+		if err := EachReusedRow(ctx, l.outputs.Blobs, l.states.Earlier, records, add); err != nil {
 			return err
 		}
 	}
 	return EachRow(ctx, l.outputs.Blobs, l.states.Chunks, add)
-}
-
-func (l *recordLister) eachEarlierRow(ctx context.Context, add func(rows.Entry) error) error {
-	for _, e := range l.states.Earlier {
-		numbers, err := ReadRenumbering(ctx, l.outputs.Blobs, e, l.points.Set.Records())
-		if err != nil {
-			return err
-		}
-		if err := EachEarlierRow(ctx, l.outputs.Blobs, e, numbers, add); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // eachBatch calls f with batches of the wanted records that are in the requested
@@ -249,7 +236,9 @@ func (l *recordLister) addTasks(ctx context.Context, batch []*volleyv1.Child) er
 	}); err != nil {
 		return err
 	}
-	l.outputs.Fill(ctx, stored)
+	if err := l.outputs.fillAndCheck(ctx, stored); err != nil && l.req.GetFollow() { // else the attempt says it
+		return err
+	}
 	for n, c := range batch {
 		task := tasks[n]
 		if task == nil {

@@ -14,8 +14,8 @@ func checkResultTable(spec *volleyv1.JobSpec) error {
 	table := spec.GetResults()
 	switch to := table.GetTo(); {
 	case table == nil:
-	case spec.GetSpace() == nil || spec.GetMultiNode() != nil:
-		return request.Invalid("results is for arrays, sweeps and maps without multi_node")
+	case spec.GetSpace() == nil:
+		return request.Invalid("results is for arrays, sweeps and maps")
 	case destination.Check(to) != nil || !destination.IsURL(to) && !filepath.IsAbs(to):
 		return request.Invalid("results.to %q: want an absolute path or an s3:// URL", request.Clip(to))
 	case table.GetFormat() != "parquet" && table.GetFormat() != "jsonl":

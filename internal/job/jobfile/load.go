@@ -315,7 +315,7 @@ func (l *loader) loadVariables(root *node) {
 	}
 }
 
-// loadCredentials adds the secret for `map.credentials: submitter`, and for outputs that go to S3.
+// loadCredentials adds the secret for `map.credentials: submitter`, and for outputs and results that go to S3.
 func (l *loader) loadCredentials(ctx context.Context, root *node) {
 	path, n := "map.credentials", root.get("map").get("credentials")
 	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) {
@@ -323,6 +323,9 @@ func (l *loader) loadCredentials(ctx context.Context, root *node) {
 	}
 	if n == nil && remote.IsURL(l.Spec.GetOutputs().GetTo()) {
 		path, n = "outputs.to", root.get("outputs").get("to")
+	}
+	if n == nil && remote.IsURL(l.Spec.GetResults().GetTo()) {
+		path, n = "results.to", root.get("results").get("to")
 	}
 	if n == nil || l.report.failed() {
 		return

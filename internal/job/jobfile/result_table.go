@@ -13,7 +13,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var tableFormats = []string{string(export.Parquet), string(export.JSONL)}
+var partFormats = []string{string(export.Parquet), string(export.JSONL)}
 
 var resultTableFields = []field[*volleyv1.ResultTable]{
 	{
@@ -35,7 +35,7 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 	{
 		key: "format", typ: "parquet | jsonl", def: "parquet", doc: "Of the parts. A folder whose name ends in `.jsonl` gets JSON lines.", example: "format: jsonl",
 		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
-			t.Format, _ = oneOf(d, n, path, false, tableFormats, tableFormats)
+			t.Format, _ = oneOf(d, n, path, false, partFormats, partFormats)
 		},
 	},
 }
@@ -75,8 +75,8 @@ func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
 	table.To = resolve(table.To)
 	over, somePart := spec.GetSpace().GetMap().GetOver(), destination.Join(table.To, "part-1."+table.Format)
 	switch info, err := os.Stat(table.To); {
-	case spec.GetSpace() == nil || spec.GetMultiNode() != nil:
-		r.errorf(n, path, "use `volley results JOB --file FILE`", "results is for arrays, sweeps and maps without multiNode")
+	case spec.GetSpace() == nil:
+		r.errorf(n, path, "use `volley results JOB --file FILE`", "results is for arrays, sweeps and maps")
 	case err == nil && !info.IsDir():
 		r.errorf(n, path, "the table is a folder of parts", "%s: %s is a file", path, clip(n.text, 200))
 	case over != "" && provenance.Ignores([]string{resolve(over)}, somePart):

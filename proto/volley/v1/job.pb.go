@@ -719,7 +719,7 @@ type JobSpec struct {
 	// Set until the job is completed.
 	Deferred *Deferred `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	Metric   *Metric   `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
-	// Not part of the identity of a point. Not with `multi_node`.
+	// Not part of the identity of a point. Needs `space`.
 	Results *ResultTable `protobuf:"bytes,120,opt,name=results,proto3" json:"results,omitempty"`
 	// Must not be set in a submit.
 	Companion *Companion `protobuf:"bytes,121,opt,name=companion,proto3" json:"companion,omitempty"`

@@ -230,6 +230,9 @@ func (c *Client) callWith(ctx context.Context, s *session, where, bucket string,
 		c.regions.Store(bucket, region)
 		err = request(s.api, inRegion)
 	}
+	for ctx.Value(waitKey{}) != nil && c.outage.waitAfter(ctx, err) {
+		err = request(s.api, inRegion)
+	}
 	if err == nil {
 		return nil
 	}

@@ -31,6 +31,13 @@ type outage struct {
 	since     time.Time // zero: the last call was answered
 }
 
+type waitKey struct{}
+
+// WithWaitForServer returns a context in which all calls wait for a server that is away, as downloads always do.
+func WithWaitForServer(ctx context.Context) context.Context {
+	return context.WithValue(ctx, waitKey{}, true)
+}
+
 type outageLogKey struct{}
 
 // WithOutageLog returns a context in which downloads log once that they wait for the server.
