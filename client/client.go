@@ -275,7 +275,7 @@ func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.S
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
 	}
-	req := &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone}
+	req := &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone, CompletesJob: s.CompletesJob}
 	r, err := c.batcher.submit(ctx, req, func() (*volleyv1.SubmitJobResponse, error) { return c.jobs.SubmitJob(credential.WithUser(ctx), req) })
 	return r, explainRefusedSpec("submit job", s.Spec, c.wrap(ctx, "submit job", err))
 }

@@ -48,6 +48,9 @@ type Submission struct {
 	// FilesStored says that the coordinator has the inputs already, as those of a
 	// definition. Files is not used then.
 	FilesStored bool
+
+	// CompletesJob is the id of the deferred job that gets Spec. Empty: a new job does.
+	CompletesJob string
 }
 
 // Blob is content that is stored under its digest.

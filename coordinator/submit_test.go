@@ -56,3 +56,30 @@ func TestSubmitJobsAtFollower(t *testing.T) {
 		t.Errorf("the refusal is recorded as %+v", list)
 	}
 }
+
+// TestOnlyOwnerCompletesJob: the spec that completes a job runs with its owner's secrets, in its queue.
+func TestOnlyOwnerCompletesJob(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	at := g.follower()
+	submit := func(role pki.Role, user string, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
+		return volleyv1.NewJobServiceClient(g.at(at, role, user)).SubmitJob(limit(t), req)
+	}
+	deferred := array(1)
+	deferred.Deferred = &volleyv1.Deferred{}
+	first, err := submit(pki.Submitter, "ann", &volleyv1.SubmitJobRequest{Spec: deferred, IdempotencyKey: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	completion := &volleyv1.SubmitJobRequest{Spec: array(3), IdempotencyKey: "b", CompletesJob: first.GetJobId()}
+	completion.Spec.Queue = "urgent"
+	if _, err := submit(pki.Operator, "bob", completion); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("another user: %v", err)
+	}
+	for range 2 {
+		r, err := submit(pki.Submitter, "ann", completion)
+		if j := r.GetJob(); err != nil || j.GetId() != first.GetJobId() || j.GetSize() != 3 || j.GetDeferred() || j.GetQueue() != "default" {
+			t.Errorf("the owner: %v, %v", r, err)
+		}
+	}
+}

@@ -3,15 +3,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -135,17 +132,8 @@ func printWatched(w io.Writer, style render.Style, l *jobfile.Loaded, p *volleyv
 // printNames prints a line with the first of some names, if there are any.
 func printNames(w io.Writer, label string, names []string) {
 	if len(names) > 0 {
-		fmt.Fprintf(w, "%s: %s\n", label, firstNames(names))
+		fmt.Fprintf(w, "%s: %s\n", label, render.FirstNames(names))
 	}
-}
-
-func firstNames(names []string) string {
-	const most = 5
-	text := render.Clean(strings.Join(names[:min(len(names), most)], ", "))
-	if len(names) > most {
-		text += fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return text
 }
 
 // watchedObjects is the complete list, for -o json.
@@ -155,56 +143,6 @@ func watchedObjects(l *jobfile.Loaded) []any {
 		out = append(out, render.Object{{Name: "path", Value: path.Name}, {Name: "files", Value: path.Files}, {Name: "size", Value: path.Bytes}, {Name: "why", Value: path.Why}})
 	}
 	return out
-}
-
-// warnOfEarlyReads warns of what a job reads at its submit, although a dependency that has not ended may yet
-// write it: the records of a map, the points of a table, and copies of files.
-func warnOfEarlyReads(ctx context.Context, stderr io.Writer, s *session, l *jobfile.Loaded) {
-	for _, d := range l.Spec.GetDependsOn() {
-		if d.GetJobId() == "" {
-			continue
-		}
-		id, _, _ := strings.Cut(d.GetJobId(), ":")
-		dependency, err := s.Job(ctx, client.Ref{ID: id}) // the submit reports an error
-		if err != nil || !slices.Contains(unfinishedStates, dependency.GetJob().GetState()) {
-			continue
-		}
-		var read []string
-		if over := l.Spec.GetSpace().GetMap().GetOver(); over != "" {
-			read = append(read, over)
-		} else if l.Spec.GetSpace().GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
-			read = append(read, "the table of points")
-		}
-		read = append(read, copiesWrittenBy(dependency.GetSpec(), l)...)
-		if len(read) > 0 {
-			fmt.Fprintf(stderr, "warning: %s reads %s now, before job %s (%s) has ended; if that job writes there, run this one after `volley wait %[3]s`\n",
-				render.Clean(l.Spec.GetName()), firstNames(read), dependency.GetJob().GetId(), render.Clean(dependency.GetJob().GetName()))
-		}
-	}
-}
-
-// copiesWrittenBy returns the files of which a job's tasks get copies, and which another job may write.
-func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string) {
-	reads := map[string]bool{}
-	for _, in := range other.GetInputs() {
-		reads[in.GetPath()] = true
-	}
-	var places []string
-	if dir := other.GetWorkdir(); dir != "" {
-		places = append(places, dir)
-	}
-	for _, w := range other.GetProvenance().GetWatched() {
-		if !w.GetAlwaysInput() && (w.GetMayWrite() || !reads[w.GetPath()]) {
-			places = append(places, provenance.AbsolutePath(other, w.GetPath()))
-			delete(reads, w.GetPath())
-		}
-	}
-	for i, in := range l.Inputs {
-		if !in.External && !l.Spec.GetInputs()[i].GetDirectory() && !reads[in.Name] && !in.IsProgram() && provenance.Ignores(places, in.Path) {
-			names = append(names, in.Name)
-		}
-	}
-	return names
 }
 
 // commitText is the git commit of a job's project, or empty.

@@ -214,8 +214,6 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err := prepareJob(ctx, a, submitter, l); err != nil {
 		return err
 	}
-	warnOfEarlyReads(ctx, a.err, r.session, l.Loaded)
-	warnOfUnknownQueue(ctx, a.err, r.session, l.Spec.GetQueue(), true)
 	for {
 		id, err := r.submitOrJoin(ctx, submitter)
 		if err != nil || o.from.DryRun {
@@ -309,6 +307,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		fmt.Fprintf(r.messages, "job %s was interrupted by the command that started it, %s: this run resumes from there\n", id, doneText(job))
 		return true, nil
 	}
+	r.fetchCompletedSpec(ctx, id)
 	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
 	ctx = context.WithoutCancel(ctx)
 	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
@@ -318,6 +317,19 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)
+}
+
+// fetchCompletedSpec replaces a deferred spec with the one that the job has run, and prints its warnings.
+func (r *runner) fetchCompletedSpec(ctx context.Context, id string) {
+	if r.job.Spec.GetDeferred() == nil {
+		return
+	}
+	if d, err := r.session.Job(ctx, client.Ref{ID: id}); err == nil {
+		r.job.Spec = d.GetSpec()
+	}
+	for _, w := range r.job.Spec.GetSpace().GetMap().GetWarnings() {
+		fmt.Fprintln(r.err, "warning:", render.Clean(w))
+	}
 }
 
 // terminateAbandonedRun terminates the job that a killed run left behind. The new job reuses its
@@ -362,7 +374,11 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		}
 		return render.One(r.out, r.format, o)
 	}
-	fmt.Fprintln(r.messages, planText(p, progress.Noun(l.Spec)))
+	if p.GetDeferred() != nil {
+		fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
+	} else {
+		fmt.Fprintln(r.messages, planText(p, progress.Noun(l.Spec)))
+	}
 	printPlanHints(r.messages, l, p)
 	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, l.Spec, p.GetPreviousJobId()) {
 		fmt.Fprintf(r.messages, "%s job %s: %s\n", r.style(r.messages).Yellow("warning:"), p.GetPreviousJobId(), why.NeverCommitted)
@@ -386,6 +402,9 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 
 // sizeText is the size of a job with this many tasks, in the unit of planText.
 func sizeText(spec *volleyv1.JobSpec, tasks uint64) string {
+	if spec.GetDeferred().GetRecords() != nil {
+		return "its records are read when its dependencies have ended"
+	}
 	if sharding.TracksRecords(spec) {
 		return render.Plural(spec.GetSpace().GetMap().GetData().GetRecords(), "record")
 	}

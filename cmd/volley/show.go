@@ -165,6 +165,9 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	for _, dep := range d.DependsOn {
 		f.add("depends on", "%s", dependencyText(dep))
 	}
+	for _, w := range d.Spec.GetSpace().GetMap().GetWarnings() {
+		f.add("warning", "%s", render.Clean(w))
+	}
 	for _, l := range j.Labels {
 		f.add("label", "%s=%s", render.Clean(l.Key), render.Clean(l.Value))
 	}
@@ -210,6 +213,8 @@ func dependencyText(d *volleyv1.Dependency) string {
 		return "the task before (SEQUENTIAL)"
 	case volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
 		return d.JobId + ", task by task (N_TO_N)"
+	case volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED:
+		return d.JobId + ", however it ends (ENDED)"
 	}
 	return d.JobId
 }

@@ -94,7 +94,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		return err
 	}
 	defer s.closeWithError(&err)
-	submitter, checkedQueues, hints := newSubmitter(a, s), map[string]bool{}, map[*submit.Job]string{}
+	submitter, hints := newSubmitter(a, s), map[*submit.Job]string{}
 	for _, j := range jobs {
 		if err := prepareJob(ctx, a, submitter, j); err != nil {
 			return err
@@ -112,16 +112,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 			}
 			printPlanHints(a.err, j.Loaded, p)
 		}
-		if queue := j.Spec.GetQueue(); !checkedQueues[queue] {
-			checkedQueues[queue] = true
-			warnOfUnknownQueue(ctx, a.err, s, queue, true)
-		}
 	}
 	refusal := submitter.Submit(ctx, jobs...)
 	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *submit.Job) bool { return j.Response == nil })
-	for _, j := range submitted { // only now, since they may depend on each other
-		warnOfEarlyReads(ctx, a.err, s, j.Loaded)
-	}
 	if len(submitted) > 0 {
 		err = printSubmitted(a, s, format, submitted, hints, len(jobs) > 1)
 	}
@@ -157,7 +150,11 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 		if r.Existed {
 			what = "was submitted before"
 		}
-		fmt.Fprintf(a.out, "job %s %s: %s, %s\n", r.JobId, what, render.Clean(j.Spec.Name), render.Plural(r.GetJob().GetSize(), progress.Noun(j.Spec)))
+		size := render.Plural(r.GetJob().GetSize(), progress.Noun(j.Spec))
+		if r.GetJob().GetDeferred() {
+			size = sizeText(j.Spec, j.Size)
+		}
+		fmt.Fprintf(a.out, "job %s %s: %s, %s\n", r.JobId, what, render.Clean(j.Spec.Name), size)
 		if hints[j] != "" && !r.Existed {
 			fmt.Fprintln(a.err, "it "+hints[j])
 		}

@@ -9,11 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
-	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -34,7 +32,9 @@ func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, su
 		case strings.HasSuffix(of.Name, "*"), slices.Contains(known, word):
 			continue
 		case of.Kind == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
-			warnOfUnknownQueue(ctx, stderr, s, of.Name, false)
+			if w := submit.UnknownQueueWarning(ctx, s.Client, of.Name); w != "" {
+				fmt.Fprintln(stderr, w)
+			}
 			continue
 		}
 		meant := sharding.NearestWord(word, known)
@@ -81,33 +81,6 @@ func knownSubjects(ctx context.Context, s *session) (known []string, complete bo
 		}
 	}
 	return known, true, err
-}
-
-// warnOfUnknownQueue warns of a queue without settings where others have some. One that has jobs is taken to be
-// meant, unless its name is nearly that of another. With orQuota, a quota of its own counts as a setting.
-func warnOfUnknownQueue(ctx context.Context, stderr io.Writer, s *session, name string, orQuota bool) {
-	if name == "" || name == builtin.Queue {
-		return
-	}
-	queues, _ := s.Queues(ctx)
-	var withSettings []string
-	hasJobs := false
-	for _, info := range queues {
-		q := info.GetQueue()
-		if hasJobs = hasJobs || q.GetName() == name && info.GetJobs() > 0; !proto.Equal(q, &volleyv1.Queue{Name: q.GetName()}) {
-			withSettings = append(withSettings, q.GetName())
-		}
-	}
-	meant := sharding.NearestWord(name, withSettings)
-	if len(withSettings) == 0 || slices.Contains(withSettings, name) || hasJobs && meant == "" {
-		return
-	}
-	if orQuota {
-		if q, _ := findQuota(ctx, s, state.QueueSubject(name)); q != nil && !q.GetIsDefault() {
-			return
-		}
-	}
-	fmt.Fprintf(stderr, "warning: queue %s is not set up, so it has tier 0%s\n", render.Clean(name), didYouMean(meant))
 }
 
 // warnOfUnknownPools warns of pools without a node.

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -179,9 +180,14 @@ func containsRow(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChu
 const maxResponseBytes = 60 << 20
 
 func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
+	return dependenciesWithIDs(j.Spec, j.Depends())
+}
+
+// dependenciesWithIDs returns the dependencies of a spec as they were resolved.
+func dependenciesWithIDs(spec *volleyv1.JobSpec, resolved []*journalv1.Depend) []*volleyv1.Dependency {
 	var out []*volleyv1.Dependency
-	for _, d := range j.Depends() {
-		dep := &volleyv1.Dependency{Type: d.GetType()}
+	for n, d := range resolved {
+		dep := &volleyv1.Dependency{Type: d.GetType(), GivesRecords: n < len(spec.GetDependsOn()) && spec.GetDependsOn()[n].GetGivesRecords()}
 		switch {
 		case d.GetJob() == 0:
 		case d.Index != nil:

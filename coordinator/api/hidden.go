@@ -26,7 +26,7 @@ var everyField = []protoreflect.Name{"*"}
 var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused", "point_jobs"},
 	"Job": {
-		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
+		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
 		"group", "hidden", "read_only", "cancelled_by", "terminated",

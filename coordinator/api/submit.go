@@ -116,6 +116,13 @@ func (s *submitter) admit(ctx context.Context, who request.Caller, job *submissi
 		job.err = request.Invalid("idempotency_key %q begins with a NUL character", request.Clip(key))
 		return
 	}
+	if job.err = checkCompanionSubmit(ctx, s.engine, job.req); job.err != nil {
+		return
+	}
+	if job.req.GetCompletesJob() != "" {
+		job.op, job.response, job.err = s.prepareCompletion(ctx, who, job.req)
+		return
+	}
 	// The state recognizes a repeated call by itself. Looking first costs a wait for the disk, which
 	// pays only if it may save a comparison with earlier jobs.
 	if job.req.GetReuse() {
@@ -142,6 +149,9 @@ func (s *submitter) journalAll(ctx context.Context, who request.Caller, jobs []s
 		admitted = append(admitted, &jobs[i])
 		commands = append(commands, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, Views: engine.Views{
 			Before: func(st *state.State) error {
+				if op.GetCompletesJob() != 0 { // it is in its queue already
+					return nil
+				}
 				op.IdempotencyKey = who.StoredKey(st, key)
 				return who.CheckMayUseQueue(st, op.GetSpec())
 			},
@@ -225,6 +235,10 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err := planner.CheckPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
 		return nil, request.ToStatus(err)
 	}
+	if d := spec.GetDeferred(); d != nil { // it is compared with earlier jobs when it is completed
+		d.Reuse, d.KeepDone = req.GetReuse(), req.GetKeepDone()
+		return op, s.encryptSecrets(spec)
+	}
 	if req.GetReuse() {
 		err = s.planner.AddReuse(ctx, op, p)
 	} else {
@@ -245,6 +259,30 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		return nil, err
 	}
 	return op, nil
+}
+
+// prepareCompletion is prepareEntry for a request that completes a deferred job. For a job that is complete
+// already, it returns the response instead.
+func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, *volleyv1.SubmitJobResponse, error) {
+	job, err := readDeferredJob(ctx, s.engine, who, req.GetCompletesJob())
+	if err != nil {
+		return nil, nil, err
+	}
+	spec, old := req.GetSpec(), job.spec
+	if old.GetDeferred() == nil {
+		return nil, &volleyv1.SubmitJobResponse{JobId: job.summary.GetId(), Existed: true, Job: job.summary}, nil
+	}
+	if spec == nil {
+		return nil, nil, request.Invalid("spec is missing")
+	}
+	spec.Name, spec.Queue, spec.Group, spec.Priority, spec.Placement = old.GetName(), old.GetQueue(), old.GetGroup(), old.GetPriority(), old.GetPlacement()
+	spec.DependsOn, spec.Secrets = job.dependencies, nil // by now a name may mean a newer job
+	op, err := s.prepareEntry(ctx, who, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: old.GetDeferred().GetReuse(), KeepDone: old.GetDeferred().GetKeepDone()})
+	if err != nil {
+		return nil, nil, err
+	}
+	op.CompletesJob, spec.DependsOn, spec.Secrets, spec.Group = job.id, old.GetDependsOn(), old.GetSecrets(), old.GetGroup()
+	return op, nil, nil
 }
 
 // findSubmitted returns the job that the caller has submitted with the idempotency key, or nil.
@@ -272,7 +310,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 	var refused error
 	err := s.engine.View(ctx, func(st *state.State) {
 		for n, d := range spec.GetDependsOn() {
-			dep := &journalv1.Depend{Type: d.GetType()}
+			dep := &journalv1.Depend{Type: d.GetType(), AnyOutcome: d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED}
 			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED {
 				dep.Type = volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE
 			}
@@ -281,12 +319,20 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 				continue // SEQUENTIAL, see checkDepends
 			}
 			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
+			if !ok && d.GetGivesRecords() {
+				refused = request.Invalid("map.over: there is no job %q", request.Clip(d.GetJobId()))
+				return
+			}
 			if !ok {
 				refused = request.Invalid("dependsOn[%d]: there is no job %q", n, request.Clip(d.GetJobId()))
 				return
 			}
 			if request.RightsOf(ctx).NamesJobOfStranger(st, d.GetJobId(), st.Job(job)) {
 				refused = request.Invalid("dependsOn[%d]: %s", n, why.NeedsID(request.OwnedJob(st.Job(job))))
+				return
+			}
+			if access := request.RightsOf(ctx).AccessTo(st, st.Job(job)); d.GetGivesRecords() && access < request.ReadJob {
+				refused = access.RequireAccess(request.ReadJob, st.Job(job))
 				return
 			}
 			dep.Job = job
@@ -324,6 +370,13 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	defer p.Close()
 	if err := request.RightsOf(ctx).ChooseGroup(req.GetSpec()); err != nil {
 		return nil, err
+	}
+	if req.GetSpec().GetDeferred() != nil {
+		depends, err := s.resolveDependencies(ctx, req.GetSpec())
+		if err != nil {
+			return nil, err
+		}
+		return planDeferred(ctx, s.engine, req.GetSpec(), depends)
 	}
 	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
 		return nil, err

@@ -295,6 +295,9 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 		return
 	}
 	r.Reason = what + " waits for " + strings.Join(waits, " and ")
+	if j.Spec.GetDeferred().GetRecords() != nil {
+		r.Reason += "; then it reads its records"
+	}
 }
 
 func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {

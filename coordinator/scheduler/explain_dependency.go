@@ -79,7 +79,7 @@ func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []fail
 				continue
 			}
 			dep = failedDependency{j, &first}
-		case dep.job == nil || j.Satisfied(n):
+		case dep.job == nil || j.Satisfied(n) || d.GetAnyOutcome():
 			continue
 		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
 			dep.task = task

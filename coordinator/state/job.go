@@ -369,6 +369,15 @@ func (j *Job) Dependents() []uint64 { return j.dependents }
 // dependency is rerun.
 func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }
 
+// Satisfies reports whether a dependency on the job, or on one of its tasks, is satisfied now.
+func (j *Job) Satisfies(d *journalv1.Depend) bool {
+	ok, _ := jobDependencyState(j, d)
+	return ok
+}
+
+// IsDeferred reports whether the job's spec and size have yet to be replaced, see volleyv1.Deferred.
+func (j *Job) IsDeferred() bool { return j.Spec.GetDeferred() != nil }
+
 // UnsatisfiedDependencies is how many whole-job dependencies are not yet satisfied.
 func (j *Job) UnsatisfiedDependencies() int {
 	n := 0
@@ -1006,7 +1015,7 @@ func (j *Job) MeanDuration() uint64 {
 func (j *Job) Proto() *volleyv1.Job {
 	p := &volleyv1.Job{
 		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array,
-		Counts:    j.Counts(),
+		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,

@@ -134,6 +134,9 @@ func (lc *jobLifecycle) countLive(j *Job, n int) {
 }
 
 func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
+	if op.GetCompletesJob() != 0 {
+		return lc.completeDeferred(op)
+	}
 	if id, ok := lc.jobs.byKey[op.GetIdempotencyKey()]; ok && op.GetIdempotencyKey() != "" {
 		return Result{Job: id, Existed: true}, nil
 	}
@@ -192,6 +195,46 @@ func (lc *jobLifecycle) addRecords(op *journalv1.AddRecords) (Result, error) {
 	return Result{Count: added.Count}, nil
 }
 
+// completeDeferred gives a deferred job its finished spec, and with it its tasks.
+func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
+	j := lc.jobs.byID[op.GetCompletesJob()]
+	if j == nil {
+		return Result{}, fmt.Errorf("job %d: %w", op.GetCompletesJob(), ErrNotFound)
+	}
+	if !j.IsDeferred() {
+		return Result{Job: j.ID, Existed: true}, nil
+	}
+	if err := cmp.Or(checkSubmit(lc.jobs, lc.limits, op), checkCompletion(lc.jobs, j, op)); err != nil {
+		return Result{}, err
+	}
+	j = lc.jobs.writable(j.ID)
+	lc.countLive(j, -1)
+	complete := newJob(op, j.ID, j.epoch, j.Created, j.jobProgress)
+	complete.Key, complete.User, complete.jobLinks, complete.sequential = j.Key, j.User, j.jobLinks, j.sequential
+	complete.indexedState, complete.eventState, complete.changing = j.indexedState, j.eventState, j.changing
+	*j = *complete
+	before := lc.step.events.beginComparison(j)
+	for _, r := range op.GetReuse() {
+		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
+	}
+	lc.jobs.index.countOrigins(j, 1)
+	lc.countLive(j, 1)
+	if j.records != nil {
+		j.records.addReused(j, op)
+	}
+	lc.releaseReady(j)
+	lc.jobChanged(j)
+	lc.step.events.recordDifferences(j, before)
+	for _, id := range j.dependents { // they may wait for tasks whose results were reused
+		if d := lc.jobs.writable(id); d != nil && !d.terminal && d.dependsOnTasks() {
+			lc.checkJobDependencies(d)
+			lc.releaseReady(d)
+			lc.jobChanged(d)
+		}
+	}
+	return Result{Job: j.ID}, nil
+}
+
 // cancel fails the tasks that have not started and, with terminate, stops those that run. To
 // cancel what has ended is no error, as in AWS Batch.
 func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
@@ -207,6 +250,9 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 	}
 	if j.terminal {
 		return Result{}, nil
+	}
+	if op.Index != nil && j.IsDeferred() {
+		return Result{}, fmt.Errorf("%w: the tasks of job %d are not known before its dependencies have ended: cancel the whole job", ErrConflict, j.ID)
 	}
 	j = lc.jobs.writable(j.ID)
 	why := op.GetReason()
@@ -625,13 +671,17 @@ func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 	}
 }
 
-// jobDependencyState says whether the job or task that d names has succeeded or
-// failed.
+// jobDependencyState says whether the job or task that d names has ended as d asks, or
+// in another way.
 func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
+	ok, failed = dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
 	if d.Index != nil {
-		return dep.taskSucceeded(d.GetIndex()), dep.taskFailed(d.GetIndex())
+		ok, failed = dep.taskSucceeded(d.GetIndex()), dep.taskFailed(d.GetIndex())
 	}
-	return dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
+	if d.GetAnyOutcome() {
+		return ok || failed, false
+	}
+	return ok, failed
 }
 
 // releaseReady makes the tasks ready whose dependencies are satisfied: at submit, when the last
@@ -639,6 +689,10 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 // stay as they are.
 func (lc *jobLifecycle) releaseReady(j *Job) {
 	if j.cancel || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
+		return
+	}
+	if j.IsDeferred() {
+		lc.startCompanion(j, volleyv1.CompanionKind_COMPANION_KIND_RECORDS)
 		return
 	}
 	free := lc.leases.unstarted(j)
@@ -801,9 +855,11 @@ func (lc *jobLifecycle) notifyFailed(j *Job, hit *sharding.Set) {
 // updateTaskReady, because unstarted walks all records of d.
 func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
 	first, _ := hit.Min()
-	for _, dep := range d.depends {
+	for n, dep := range d.depends {
 		switch {
 		case dep.GetJob() != j.ID:
+		case dep.GetAnyOutcome():
+			lc.jobDependencyChanged(d, j, n)
 		case dep.GetType() == nToN && hit.Len() == 1:
 			lc.updateTaskReady(d, first)
 		case dep.GetType() == nToN:

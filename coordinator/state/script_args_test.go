@@ -206,6 +206,10 @@ func (a args) submit() *journalv1.Submit {
 		Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN},
 	}}
 	_, op.Array = a.get("size")
+	op.CompletesJob = a.numOf("completes", 0)
+	if a.flag("deferred") {
+		op.Spec.Deferred = &volleyv1.Deferred{}
+	}
 	op.Tally = a.flag("tally")
 	op.Origins, op.ReusesDetails = a.flag("details"), a.flag("details")
 	a.multiNode(op)
@@ -216,6 +220,9 @@ func (a args) submit() *journalv1.Submit {
 			switch {
 			case p == "seq":
 				d.Type = volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL
+			case strings.HasPrefix(p, "e"):
+				d.Type, d.AnyOutcome = volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED, true
+				d.Job, d.Index = args{t: a.t, d: a.d, line: a.line, pos: []string{p[1:]}}.task(0)
 			case strings.HasPrefix(p, "n"):
 				d.Type, d.Job = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, a.parse(p[1:])
 			default:

@@ -45,6 +45,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 		if dep.Spec.GetSpace().GetMap().GetGrow() != nil && (d.Index != nil || d.GetType() == nToN) {
 			return fmt.Errorf("dependsOn[%d]: %w: job %d has map.grow, and numbers its tasks as it finds them: wait for it as a whole", i, ErrInvalid, dep.ID)
 		}
+		if err := checkDeferredDependency(op, d, dep); err != nil {
+			return fmt.Errorf("dependsOn[%d]: %w", i, err)
+		}
 		if d.Index != nil && d.GetIndex() >= dep.Size {
 			return fmt.Errorf("dependsOn[%d]: %w: job %d has %d tasks, there is no index %d", i, ErrInvalid, dep.ID, dep.Size, d.GetIndex())
 		}

@@ -3,6 +3,9 @@
 // Package submit is the one way from a job file, a command or a definition to a job: [Loader.Load], then
 // [Submitter.Prepare], then Plan, Submit, SubmitOrJoin or Register.
 //
+// A spec that depends on what other jobs make is deferred. Prepare finishes it if they have ended. Otherwise it is
+// submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec.
+//
 // It prints nothing: warnings are values. A coordinator's error about a field comes back with its position in
 // the job file. A job is durable when Submit returns. Nothing here is safe for concurrent use.
 package submit

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -38,10 +39,20 @@ type Job struct {
 	Response   *volleyv1.SubmitJobResponse
 	options    Options
 	submission client.Submission
+	// loadedAt is when Load began.
+	loadedAt time.Time
 }
 
 // Reuses reports whether results of earlier jobs count for this one.
 func (j *Job) Reuses() bool { return j.submission.Reuse }
+
+// listBlobs makes the blobs of the job's records part of its submission.
+func (j *Job) listBlobs() {
+	j.submission.Blobs = nil
+	for _, b := range j.Data.Blobs() {
+		j.submission.Blobs = append(j.submission.Blobs, client.Blob(b))
+	}
+}
 
 // withSourcePosition adds the position in the job file to a coordinator's error about one of its fields.
 func (j *Job) withSourcePosition(err error) error {
@@ -58,7 +69,7 @@ type Loader struct{ projects provenance.Projects }
 
 // Load reads a job with its files and records, and finds its project. The caller closes the job.
 func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
-	j := &Job{options: o}
+	j := &Job{options: o, loadedAt: time.Now()}
 	switch {
 	case o.Definition != nil:
 		j.Loaded, err = jobfile.LoadDefinition(ctx, o.Definition, o.Command, o.Options)
@@ -86,8 +97,6 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	for _, in := range j.Inputs {
 		j.submission.Files = append(j.submission.Files, in.Path)
 	}
-	for _, b := range j.Data.Blobs() {
-		j.submission.Blobs = append(j.submission.Blobs, client.Blob(b))
-	}
+	j.listBlobs()
 	return j, nil
 }

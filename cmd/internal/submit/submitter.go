@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
@@ -46,6 +47,10 @@ type Submitter struct {
 	Retry func(ctx context.Context, call func() error) error
 	// OnLargeLayer is called before a large layer of an image is stored.
 	OnLargeLayer func(image string, bytes int64)
+
+	// prepared has the last job of each name that Prepare has seen, and checkedQueues their queues.
+	prepared      map[string]*volleyv1.JobSpec
+	checkedQueues map[string]bool
 }
 
 func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
@@ -55,13 +60,18 @@ func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
 	return s.Retry(ctx, call)
 }
 
-// Prepare fits a job to an older cluster, and stores its image if that is a file or directory. A definition is
-// not fitted, and a dry run stores nothing. The warnings are valid even with an error.
+// Prepare finishes a deferred job if it can, fits a job to an older cluster, and stores its image if that is a file or
+// directory. A definition is not fitted, and a dry run stores nothing. Jobs are prepared in the order of their
+// submits. The warnings are valid even with an error.
 func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err error) {
 	if !j.options.Register {
-		if warnings, err = s.fitToCluster(ctx, j); err != nil {
-			return warnings, err
+		for _, step := range []func(context.Context, *Job) ([]string, error){s.finishUnlessWaiting, s.fitToCluster} {
+			more, err := step(ctx, j)
+			if warnings = append(warnings, more...); err != nil {
+				return warnings, err
+			}
 		}
+		warnings = append(warnings, s.warnOfMistakes(ctx, j)...)
 	}
 	if s.Embedded == nil && j.Spec.GetWorkdir() == "" {
 		warnings = append(warnings, largeFileWarnings(j.Spec)...)
@@ -70,6 +80,57 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 		return warnings, nil
 	}
 	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
+}
+
+// finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.
+func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings []string, _ error) {
+	if j.Spec.GetDeferred() == nil {
+		return nil, nil
+	}
+	info, err := s.Client.ServerInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if isOwner := s.Embedded != nil && s.Embedded.IsOwner(); !isOwner && !info.GetKnowsWrittenValues() {
+		return finishForOlderCluster(ctx, s.Client, j)
+	}
+	if slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return s.prepared[jobOf(d)] != nil }) {
+		return nil, nil
+	}
+	plan, err := s.Client.PlanSubmission(ctx, client.Submission{Spec: j.Spec})
+	if err != nil && client.Kind(err) != client.Invalid { // the submit reports that, unless it is of a job submitted before it
+		return nil, err
+	}
+	dependencies := cmp.Or(plan.GetDeferred(), &volleyv1.DeferredPlan{})
+	if dependencies.SatisfiedMs == nil {
+		if err != nil && j.options.DryRun && j.Data != nil { // a job file can be checked without its dependencies
+			j.Spec.Deferred = nil
+		}
+		return nil, nil
+	}
+	if j.Data != nil && dependencies.GetSatisfiedMs() > time.Since(j.loadedAt).Milliseconds() {
+		j.Spec.Deferred.Records = nil // Load has read what they have left
+		if p := j.Spec.GetProvenance(); p != nil {
+			p.RecordsAreFinal = true
+		}
+	}
+	warnings, err = finishSpec(ctx, s.Client, j, dependencies.GetDependsOn())
+	return warnings, j.withSourcePosition(err)
+}
+
+// warnOfMistakes warns of early reads, and once of each queue.
+func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) []string {
+	if s.prepared == nil {
+		s.prepared, s.checkedQueues = map[string]*volleyv1.JobSpec{}, map[string]bool{}
+	}
+	warnings, queue := earlyReadWarnings(ctx, s.Client, j.Loaded, s.prepared), j.Spec.GetQueue()
+	if !s.checkedQueues[queue] {
+		if w := UnknownQueueWarning(ctx, s.Client, queue); w != "" && !hasOwnQuota(ctx, s.Client, queue) {
+			warnings = append(warnings, w)
+		}
+	}
+	s.prepared[j.Spec.GetName()], s.checkedQueues[queue] = j.Spec, true
+	return warnings
 }
 
 // fitToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where

@@ -21,6 +21,12 @@ const maxMapRecords = 1 << 28
 // checkMap validates what a client says of a map's records, as far as that needs no blob.
 func checkMap(spec *volleyv1.JobSpec) error {
 	m, d := spec.GetSpace().GetMap(), points.DataOf(spec)
+	if spec.GetDeferred().GetRecords() != nil && (m == nil || len(m.GetManifest()) > 0) {
+		return request.Invalid("deferred.records is for a map without a manifest")
+	}
+	if points.LacksRecords(spec) {
+		return nil // checked when it is completed
+	}
 	if d == nil {
 		if m.GetGrow() != nil && spec.GetDeferred() == nil {
 			return request.Invalid("map.grow needs map.data, and this map has a manifest")

@@ -259,7 +259,7 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 	}
 	for n, d := range spec.GetDependsOn() {
 		switch d.GetType() {
-		case volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED, volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE:
+		case volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED, volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE, volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED:
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
 			if spec.GetSpace() == nil {
 				return request.Invalid("dependsOn[%d]: N_TO_N is for array jobs, and this is %s", n, what)

@@ -50,6 +50,10 @@ func templateNamesOf(spec *volleyv1.JobSpec, p *points.Points) templateNames {
 		n.open = d.GetOpenColumns()
 		return n
 	}
+	if points.LacksRecords(spec) {
+		n.open = true
+		return n
+	}
 	list, closed := p.Manifest.Params()
 	n.params, n.open = list, !closed
 	return n

@@ -31,7 +31,7 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 			continue
 		}
 		dependency := describeDependency(st, d.GetJob(), d.Index, d.GetType())
-		if n := len(facts.Dependencies); n < len(recorded) && !grows(dependency.Spec) { // it may have grown since the submit
+		if n := len(facts.Dependencies); n < len(recorded) && len(recorded[n].GetDigest()) > 0 && !grows(dependency.Spec) { // it may have grown since the submit
 			dependency.Digest = recorded[n].GetDigest()
 		} else if dependency.Spec != nil {
 			dependency.Digest, _ = identifyResults(st, d.GetJob(), d.Index, dependency.PairsTasks)
@@ -83,8 +83,15 @@ func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *r
 		}
 		dependency := describeDependency(st, job, task, d.GetType())
 		dependency.Digest, dependency.CompleteAt = identifyResults(st, job, task, dependency.PairsTasks)
-		facts.Dependencies = append(facts.Dependencies, dependency)
-		upstream = append(upstream, &volleyv1.Upstream{Digest: dependency.Digest, Pending: dependency.CompleteAt == reuse.Never})
+		if d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED && dependency.CompleteAt == reuse.Never {
+			dependency.CompleteAt = dependency.Stopped // its failure is a result too
+		}
+		recorded := &volleyv1.Upstream{Digest: dependency.Digest, Pending: dependency.CompleteAt == reuse.Never}
+		if st.Job(job).IsDeferred() { // what it will reuse is not known yet
+			recorded.Digest = nil
+		}
+		dependency.MadeRecords = !recorded.GetPending() && (d.GetGivesRecords() || hasWrittenRecords(st, st.Job(job), spec))
+		facts.Dependencies, upstream = append(facts.Dependencies, dependency), append(upstream, recorded)
 	}
 	if p := spec.GetProvenance(); p != nil {
 		p.Upstream, p.Outputs, p.AcceptedJobs = upstream, nil, nil
@@ -111,7 +118,7 @@ func CompleteProvenance(ctx context.Context, eng request.Engine, spec *volleyv1.
 		now = newJobFacts(st, who, spec)
 		named := st.JobsNamed(spec.GetName())
 		for _, id := range slices.Backward(named[max(0, len(named)-recentJobs):]) {
-			if j := st.Job(id); len(earlier) < jobsForOutputs && who.Owns(j) && provenance.SameProject(j.Spec, spec) {
+			if j := st.Job(id); len(earlier) < jobsForOutputs && !j.IsDeferred() && who.Owns(j) && provenance.SameProject(j.Spec, spec) {
 				earlier = append(earlier, factsOf(st, j))
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -70,6 +71,27 @@ func identifyResults(st *state.State, job uint64, task *uint64, inOrder bool) (d
 		numbers = append(numbers, job) // it may yet get tasks of its own
 	}
 	return digestOfNumbers(append(numbers, j.RecordCounts().GetTotal())), completeAt
+}
+
+// hasWrittenRecords reports whether the newest file of a map's records was written by the last job that has run
+// for the results of j.
+func hasWrittenRecords(st *state.State, j *state.Job, spec *volleyv1.JobSpec) bool {
+	changedAt, over := spec.GetProvenance().GetRecordsChangedAt(), spec.GetSpace().GetMap().GetOver()
+	if changedAt == 0 {
+		return false
+	}
+	writer := j.ID
+	if j.Started == 0 {
+		writer = 0
+		for _, from := range j.ReusedRuns() {
+			writer = max(writer, from.Job)
+		}
+	}
+	if !path.IsAbs(over) {
+		over = path.Join(spec.GetSubmitDir(), over)
+	}
+	d := describeDependency(st, writer, nil, volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE)
+	return d.MayHaveWritten(over, changedAt) && changedAt >= d.Spec.GetProvenance().GetWatchedAt()
 }
 
 func digestOfNumbers(numbers []uint64) []byte {

@@ -109,6 +109,9 @@ func (p *Points) readMap(m *volleyv1.Map) error {
 		p.shared = &sharedSet{s3: submittersClient(p.Spec, nil)}
 		return nil
 	}
+	if LacksRecords(p.Spec) {
+		return nil
+	}
 	var err error
 	if p.Manifest, err = sharding.ParseManifest(m.GetManifest()); err != nil {
 		return err
@@ -176,6 +179,9 @@ func (p *Points) Size() uint64 {
 		}
 		if d := kind.Map.GetData(); d != nil {
 			return d.GetTasks()
+		}
+		if p.shards == nil { // see LacksRecords
+			return 1
 		}
 		return p.shards.Len()
 	case *volleyv1.Space_Array:
@@ -298,6 +304,9 @@ func (p *Points) Place(i uint64) sharding.Place {
 // cachedPoints is how many jobs' points are kept.
 const cachedPoints = 8
 
+// deferredBit keeps the points that a job has until its completion apart from the later ones.
+const deferredBit = 1 << 63
+
 // Cache is an LRU cache of the points of jobs. A space with conditions
 // takes up to seconds to enumerate, and every page of a task listing needs it.
 type Cache struct {
@@ -328,9 +337,11 @@ func (c *Cache) Clear() {
 	c.order.Init()
 }
 
-// Get returns the points of a job, whose spec never changes. The caller must
-// close them.
+// Get returns the points of a job. The caller must close them.
 func (c *Cache) Get(job uint64, spec *volleyv1.JobSpec) (*Points, error) {
+	if spec.GetDeferred() != nil { // the only spec that changes
+		job |= deferredBit
+	}
 	c.mu.Lock()
 	at := c.jobs[job]
 	if at == nil {
@@ -367,6 +378,11 @@ func (c *Cache) Get(job uint64, spec *volleyv1.JobSpec) (*Points, error) {
 
 // DataOf returns the data set of a map that knows its records, or nil.
 func DataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
+
+// LacksRecords reports whether a job is a deferred map of which no record is known yet.
+func LacksRecords(spec *volleyv1.JobSpec) bool {
+	return spec.GetDeferred().GetRecords() != nil && DataOf(spec) == nil
+}
 
 // errNoPoint is returned for an index outside the job.
 var errNoPoint = errors.New("there is no point")

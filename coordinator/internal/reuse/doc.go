@@ -17,5 +17,6 @@
 //
 // The results of a dependency are identified by the tasks that produce them. A task that has yet to
 // run gives a new result, so the submit already knows what would be reused once the dependency has
-// ended, and N_TO_N tasks need not wait for its end.
+// ended, and N_TO_N tasks need not wait for its end. A dependency that has made the records of a map does
+// not count by itself: the records do, and the watched paths, if both jobs saw them after its end.
 package reuse

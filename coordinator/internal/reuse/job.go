@@ -46,6 +46,8 @@ type Dependency struct {
 	Spec *volleyv1.JobSpec
 	// PairsTasks is set for N_TO_N, and WholeJob if no task starts before that job has ended.
 	PairsTasks, WholeJob bool
+	// MadeRecords says that the records of the new job, a map, are its rows or files that it has written.
+	MadeRecords bool
 	// Digest identifies the results; nil: not known any more.
 	Digest []byte
 	// Started and Stopped are those of that job. CompleteAt is when the last of the results was produced.
@@ -97,11 +99,11 @@ func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
 	return !j.dependencyMayHaveWritten(w.GetPath(), at) || j.pairsTasks() && len(w.GetTasks()) == 0 && at >= j.Started
 }
 
-// MayBeWrittenByDependency reports whether a dependency that has yet to end may write a path of the job.
+// MayBeWrittenByDependency reports whether a dependency may write a path of the job after its state was recorded.
 func (j *Job) MayBeWrittenByDependency(path string) bool {
 	abs := provenance.AbsolutePath(j.Spec, path)
 	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
-		if d.CompleteAt != Never {
+		if d.CompleteAt <= j.Spec.GetProvenance().GetWatchedAt() {
 			return false
 		}
 		p, written := d.Spec.GetProvenance(), d.Spec.GetWorkdir() != "" && provenance.IsWithin(abs, d.Spec.GetWorkdir())
@@ -132,17 +134,20 @@ func (j *Job) dependentHasWritten(w *volleyv1.WatchedPath) bool {
 // dependencyMayHaveWritten reports whether a dependency that names a path, or works in it, was running at that time.
 func (j *Job) dependencyMayHaveWritten(path string, at int64) bool {
 	abs := provenance.AbsolutePath(j.Spec, path)
-	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
-		if d.Spec == nil || at < d.Started-startLagMS || at > d.Stopped {
-			return false
-		}
-		if dir := d.Spec.GetWorkdir(); dir != "" && provenance.IsWithin(abs, dir) {
-			return true
-		}
-		return slices.ContainsFunc(d.Spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
-			named := provenance.AbsolutePath(d.Spec, w.GetPath())
-			return provenance.Ignores([]string{named}, abs) || provenance.Ignores([]string{abs}, named)
-		})
+	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.MayHaveWritten(abs, at) })
+}
+
+// MayHaveWritten reports whether the job names an absolute path or glob, or works in it, and was running at that time.
+func (d Dependency) MayHaveWritten(abs string, at int64) bool {
+	if d.Spec == nil || at < d.Started-startLagMS || at > d.Stopped {
+		return false
+	}
+	if dir := d.Spec.GetWorkdir(); dir != "" && provenance.IsWithin(abs, dir) {
+		return true
+	}
+	return slices.ContainsFunc(d.Spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
+		named := provenance.AbsolutePath(d.Spec, w.GetPath())
+		return provenance.Ignores([]string{named}, abs) || provenance.Ignores([]string{abs}, named)
 	})
 }
 
@@ -183,10 +188,12 @@ func (j *Job) recordsLike(now *Job) bool {
 }
 
 // changedDependency returns a dependency of now whose results are not those that j had. Pairs of tasks
-// are left to the caller.
+// and records are left to the caller.
 func (j *Job) changedDependency(now *Job) (Dependency, bool) {
+	recordsAreFinal := j.Spec.GetProvenance().GetRecordsAreFinal() && now.Spec.GetProvenance().GetRecordsAreFinal()
 	for _, d := range now.Dependencies {
-		if !d.PairsTasks && !j.HadResultsOf(d) {
+		countsByRecord := d.MadeRecords && recordsAreFinal
+		if !d.PairsTasks && !countsByRecord && !j.HadResultsOf(d) {
 			return d, true
 		}
 	}

@@ -37,6 +37,8 @@ type BuildOptions struct {
 	Sheet string
 	// Partitions: directories such as year=2024 give the rows of their files a field.
 	Partitions bool
+	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
+	Temporary bool
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
@@ -91,7 +93,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
-	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings}, nil
+	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6}, nil
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
@@ -126,6 +128,8 @@ type builder struct {
 	at    location
 	found fileList
 	bytes int64 // of all files
+	// newest is their last modification time, in Unix nanoseconds.
+	newest int64
 
 	blobs  *blobFile
 	index  index
@@ -148,7 +152,7 @@ func (b *builder) list() (pattern bool, err error) {
 			return
 		}
 		b.found.add(f)
-		b.bytes += f.size
+		b.bytes, b.newest = b.bytes+f.size, max(b.newest, f.modTime)
 	}
 	if remote.IsURL(over) {
 		objects, err := remote.List(b.ctx, over)

@@ -17,6 +17,9 @@ import (
 // Built holds the blobs of a new data set until they are uploaded. It is a Blobs. Its methods are safe
 // for concurrent use, except AddToIdentities.
 type Built struct {
+	// ModifiedAt is the time of the newest file, in Unix milliseconds.
+	ModifiedAt int64
+
 	data     *volleyv1.DataSet
 	blobs    *blobFile
 	warnings []table.Warning

@@ -119,7 +119,7 @@ func (s *tableScanner) addPartitionColumns() error {
 // as JSON lines, so that no worker has to unpack it.
 func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 	s.areWorkbooks = s.options.IsWorkbook(s.found.at(0).name) // several files have a format
-	if limit := limitOr(s.o.CopyBytes, maxCopyBytes); s.bytes > limit {
+	if limit := limitOr(s.o.CopyBytes, maxCopyBytes); s.bytes > limit && !s.o.Temporary {
 		if s.areWorkbooks {
 			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
 		}

@@ -84,7 +84,7 @@ type Options struct {
 // Loaded is a job, ready to be submitted. The caller closes it.
 type Loaded struct {
 	// Spec is complete: it has absolute directories, inputs with digests, the
-	// table or data set, and the values of secrets.
+	// table or data set, and the values of secrets. If it is deferred, see ReadRecords.
 	Spec *volleyv1.JobSpec
 	// Definition is what to register. It is nil without Options.Register.
 	Definition *volleyv1.Definition

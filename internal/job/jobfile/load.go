@@ -210,6 +210,13 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		k.Sweep.Table = points
 		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
+		if !l.o.Register && mayDeferRecords(l.Spec) {
+			return l.deferMap(ctx, root, k.Map)
+		}
+		if over := root.get("map").get("over"); !over.isScalar() {
+			l.report.errorf(over, "map.over", "submit the job file itself", "a definition cannot map over the rows of a job")
+			return nil
+		}
 		return l.loadMap(ctx, root, k.Map)
 	}
 	return nil
@@ -218,11 +225,7 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // loadMap reads the data set of a map, and checks the placeholders against its
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
-	options := dataset.BuildOptions{Head: tableHead(root.get("map")), Sheet: sheetName(root.get("map"))}
-	if n := root.get("map").get("partitions"); n != nil {
-		options.Partitions = n.b
-	}
-	built, err := dataset.Build(ctx, l.dir, m, options)
+	built, err := dataset.Build(ctx, l.dir, m, buildOptions(newDeferredRecords(root, m)))
 	if err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -240,6 +243,34 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		return err
 	}
 	warnOfPartitions(l.report, l.data.set, m, root)
+	return nil
+}
+
+// deferMap is loadMap for records that a dependency may yet write. Those that are there now stand in for them
+// if they fit the job: they say which files it needs, and workers may not see a small table.
+func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) error {
+	records := newDeferredRecords(root, m)
+	l.Spec.Deferred = cmp.Or(l.Spec.Deferred, &volleyv1.Deferred{})
+	l.Spec.Deferred.Records, l.size = records, 1
+	if !root.get("map").get("over").isScalar() {
+		return nil
+	}
+	written, trial := proto.CloneOf(l.Spec), *l
+	trial.report = &report{}
+	err := trial.loadMap(ctx, root, m)
+	if err != nil || !trial.report.failed() {
+		l.data, l.size, l.report.warnings = trial.data, trial.size, append(l.report.warnings, trial.report.warnings...)
+		if err == nil {
+			noteRecordsChange(ctx, l.Spec, l.data)
+		}
+		return err
+	}
+	if trial.data != nil {
+		_ = trial.data.built.Close() // a temporary file
+	}
+	l.Spec.Reset() // its placeholders are translated only once
+	proto.Merge(l.Spec, written)
+	copyProgram(root, l.Spec.GetCommand(), l.Spec.GetRun(), l.Spec.GetEnv())
 	return nil
 }
 

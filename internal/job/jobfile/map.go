@@ -14,10 +14,14 @@ import (
 
 var mapFields = []field[*volleyv1.Map]{
 	{
-		key: "over", typ: "path or glob", def: "required",
-		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`.",
+		key: "over", typ: "path, glob or {job: NAME}", def: "required",
+		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`. `{job: NAME}`: the [rows of that job](pipelines.md), when it has succeeded.",
 		example: "over: data/*.jpg",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			if n.kind == kindMap {
+				readOverJob(d, n, path, m)
+				return
+			}
 			s, ok := d.text(n, path)
 			if !ok {
 				return

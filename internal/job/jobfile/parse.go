@@ -60,6 +60,7 @@ func decodeFile(name string, root *node) (*File, error) {
 	} else if readFields(d, root, "", jobFields, spec) {
 		c := specChecker{report: &d.report, root: root, spec: spec, hasUnknownKeys: d.unknownKeys > 0}
 		c.check()
+		addRecordsDependency(&d.report, spec, root)
 	}
 	if d.failed() {
 		return nil, d.error()

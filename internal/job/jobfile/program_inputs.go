@@ -73,6 +73,9 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	reached := layout.extendToPrograms(ctx, root, above)
 	f := pi.scanProgram(ctx, root, above)
 	pi.logs = append(pi.logs, f.Log)
+	if records := pi.spec.GetDeferred().GetRecords(); records != nil {
+		records.SidecarEndings = f.Log.Endings()
+	}
 	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
 		return err
 	}

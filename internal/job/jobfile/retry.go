@@ -93,12 +93,13 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 		},
 	},
 	{
-		key: "type", typ: "WHOLE | N_TO_N | SEQUENTIAL", def: "WHOLE",
-		doc:     "WHOLE waits until the job has succeeded. N_TO_N: task i waits for task i of a job of the same size. SEQUENTIAL: task i waits for task i-1 of this job.",
+		key: "type", typ: "WHOLE | ENDED | N_TO_N | SEQUENTIAL", def: "WHOLE",
+		doc:     "WHOLE waits until the job has succeeded, ENDED until it has ended in any way. N_TO_N: task i waits for task i of a job of the same size. SEQUENTIAL: task i waits for task i-1 of this job.",
 		example: "type: N_TO_N",
 		read: func(d *decoder, n *node, path string, dep *volleyv1.Dependency) {
-			dep.Type, _ = oneOf(d, n, path, true, []string{"WHOLE", "N_TO_N", "SEQUENTIAL"}, []volleyv1.DependencyType{
-				volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE, volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL,
+			dep.Type, _ = oneOf(d, n, path, true, []string{"WHOLE", "ENDED", "N_TO_N", "SEQUENTIAL"}, []volleyv1.DependencyType{
+				volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE, volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED,
+				volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL,
 			})
 		},
 	},
@@ -133,10 +134,15 @@ func readDependencies(d *decoder, n *node, path string, s jobSpec) {
 				d.errorf(job, at+".job", "name the job without `:index`", "N_TO_N needs a whole array job, not one task")
 			}
 		default:
-			if typ == nil || typ.isScalar() && strings.EqualFold(typ.text, "WHOLE") {
+			if typ == nil || typ.isScalar() && waitsForOneEnd(typ) {
 				requireKeys(d, it, at, dependencyFields, "job")
 			}
 		}
 		s.DependsOn = append(s.DependsOn, dep)
 	}
+}
+
+// waitsForOneEnd reports whether the `type` of a dependency holds back all tasks of a job alike.
+func waitsForOneEnd(typ *node) bool {
+	return strings.EqualFold(typ.text, "WHOLE") || strings.EqualFold(typ.text, "ENDED")
 }

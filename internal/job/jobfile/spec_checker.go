@@ -153,7 +153,7 @@ func (c *specChecker) checkServe() {
 		c.errorf(e.key, "map.shard.target", "remove `shard`, or write `shard: {rows: 256}`", "map.shard.target cannot be used with map.serve: it sets how long a process runs, and a warm program runs until the job ends")
 	}
 	for i, it := range listItems(c.root.get("dependsOn")) {
-		if t := it.get("type"); t != nil && t.isScalar() && !strings.EqualFold(t.text, "WHOLE") {
+		if t := it.get("type"); t != nil && t.isScalar() && !waitsForOneEnd(t) {
 			c.errorf(t, indexPath("dependsOn", i)+".type", "depend on the whole job; for one record at a time write `concurrency: 1`", "%q cannot be used with map.serve: its tasks are formed from the records that are left to do", t.text)
 		}
 	}
@@ -166,7 +166,7 @@ func (c *specChecker) checkNotArray(multiNode bool) {
 		what, hint = "a multi-node job", "remove it: its ranks start together"
 	}
 	for i, it := range listItems(c.root.get("dependsOn")) {
-		if t := it.get("type"); t != nil && t.isScalar() && !strings.EqualFold(t.text, "WHOLE") {
+		if t := it.get("type"); t != nil && t.isScalar() && !waitsForOneEnd(t) {
 			c.errorf(t, indexPath("dependsOn", i)+".type", hint, "%s applies only to array jobs, but this is %s", fmt.Sprintf("%q", t.text), what)
 		}
 	}

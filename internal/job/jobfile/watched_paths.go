@@ -49,7 +49,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	w := &pathWatcher{pathNamer: namer, programs: programs, cache: cache, root: root, out: programs.spec.GetProvenance()}
 	w.addUserLists()
 	for _, table := range []*node{root.get("map").get("over"), root.get("sweep").get("file")} {
-		if table != nil {
+		if table != nil && table.isScalar() {
 			w.tables = append(w.tables, w.absolutePath(table.text))
 		}
 	}

@@ -242,3 +242,13 @@ func Short(v any) string {
 	}
 	return Value(v)
 }
+
+// FirstNames lists the first five of some names, and counts the rest.
+func FirstNames(names []string) string {
+	const most = 5
+	list := Clean(strings.Join(names[:min(len(names), most)], ", "))
+	if len(names) > most {
+		list += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return list
+}

@@ -56,12 +56,11 @@ type Provenance struct {
 	Outputs []string `protobuf:"bytes,11,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	// One for each of JobSpec.depends_on that names a job. Set by the coordinator.
 	Upstream []*Upstream `protobuf:"bytes,12,rep,name=upstream,proto3" json:"upstream,omitempty"`
-	// Of a map: its records and `watched` are as its dependencies have left them, and
-	// the records name no file that is not watched. A dependency that has made the
-	// records then counts record by record.
+	// Of a map: its records and `watched` are as its dependencies have left them. A
+	// dependency that has made the records then counts record by record.
 	RecordsAreFinal bool `protobuf:"varint,110,opt,name=records_are_final,json=recordsAreFinal,proto3" json:"records_are_final,omitempty"`
 	// With it: when the newest file of the records was written. 0: they are in no
-	// local file.
+	// local file, or name files that are not watched.
 	RecordsChangedAt int64 `protobuf:"varint,111,opt,name=records_changed_at,json=recordsChangedAt,proto3" json:"records_changed_at,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const warningPrefix = "warning: "
+
+// finishSpec does what a deferred spec has left for the end of its dependencies, which are given with their ids. Each
+// part of volleyv1.Deferred is one step. On a worker, j has only its Spec.
+func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, err error) {
+	if j.Spec.GetDeferred().GetRecords() != nil {
+		if warnings, err = readRecords(ctx, c, j, dependencies); err != nil {
+			return nil, err
+		}
+	}
+	j.Spec.Deferred = nil
+	return warnings, nil
+}
+
+// readRecords reads the records of a map from its files, or from the dependency that gives them.
+func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, _ error) {
+	rowsFile := ""
+	if i := slices.IndexFunc(dependencies, (*volleyv1.Dependency).GetGivesRecords); i >= 0 {
+		dir, err := os.MkdirTemp("", "volley-rows-")
+		if err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(dir)
+		if rowsFile, err = saveRows(ctx, c, dependencies[i].GetJobId(), dir); err != nil {
+			return nil, err
+		}
+	}
+	diagnostics, err := jobfile.ReadRecords(ctx, j.Loaded, rowsFile)
+	for _, d := range diagnostics {
+		warnings = append(warnings, warningPrefix+withoutPosition(d))
+	}
+	j.listBlobs()
+	return warnings, err
+}
+
+func withoutPosition(d jobfile.Diagnostic) string {
+	return render.Clean(strings.TrimSuffix(d.Message+"; "+d.Hint, "; "))
+}
+
+// finishForOlderCluster finishes a spec with what is there now, since the cluster cannot defer it.
+func finishForOlderCluster(ctx context.Context, c *client.Client, j *Job) (warnings []string, _ error) {
+	if slices.ContainsFunc(j.Spec.GetDependsOn(), (*volleyv1.Dependency).GetGivesRecords) {
+		return nil, &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old for a map over the rows of a job: upgrade them"}
+	}
+	if j.Data != nil {
+		j.Spec.Deferred.Records = nil
+	}
+	warnings, err := finishSpec(ctx, c, j, nil)
+	if p := j.Spec.GetProvenance(); p != nil {
+		p.RecordsAreFinal = false
+	}
+	return warnings, err
+}
+
+// Complete finishes the spec of a deferred job whose dependencies have ended, and gives it to that job. It may be
+// repeated. Its error is fit to be the reason of the job's failure.
+func Complete(ctx context.Context, c *client.Client, id string) error {
+	d, err := c.Job(ctx, client.Ref{ID: id})
+	spec := d.GetSpec()
+	if err != nil || spec.GetDeferred() == nil {
+		return err
+	}
+	j := &Job{Loaded: &jobfile.Loaded{Spec: spec}, submission: client.Submission{Spec: spec, FilesStored: true, CompletesJob: id}}
+	defer j.Close()
+	m := spec.GetSpace().GetMap()
+	// Only the commands of a .volley directory set base_env, and its workers are on their machine.
+	if spec.GetDeferred().GetRecords() != nil && len(spec.GetBaseEnv()) == 0 {
+		if why := jobfile.WhyKeepRecords(ctx, spec); why != "" {
+			spec.Deferred.Records, m.Warnings = nil, []string{"the records are those of the submit: " + render.Clean(why)}
+		}
+	}
+	warnings, err := finishSpec(ctx, c, j, d.GetDependsOn())
+	if e, ok := errors.AsType[*jobfile.Error](err); ok {
+		return errors.New(withoutPosition(e.Diagnostics[0]))
+	}
+	if err != nil {
+		return err
+	}
+	if m != nil {
+		for _, w := range warnings {
+			m.Warnings = append(m.Warnings, strings.TrimPrefix(w, warningPrefix))
+		}
+	}
+	_, err = c.Submit(ctx, j.submission)
+	return err
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/rows"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// saveRows writes a line of JSON for each record or task of a job that has succeeded to a file in dir.
+func saveRows(ctx context.Context, c *client.Client, id, dir string) (path string, _ error) {
+	d, err := c.Job(ctx, client.Ref{ID: id})
+	if err != nil {
+		return "", err
+	}
+	f, err := os.Create(filepath.Join(dir, "rows"))
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	job, w, count := d.GetJob(), bufio.NewWriterSize(f, 64<<10), 0
+	request := &volleyv1.ListResultsRequest{JobId: id, Records: job.GetRecords() != nil, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}
+	for result, err := range c.Results(ctx, request) {
+		if err != nil {
+			return "", err
+		}
+		if result.GetParams() == "" { // else the tasks of an array could not be told apart
+			result.Params = `{"task":` + strconv.FormatUint(result.GetIndex(), 10) + "}"
+		}
+		if _, err := w.Write(appendRow(w.AvailableBuffer(), result)); err != nil {
+			return "", err
+		}
+		count++
+	}
+	after, err := c.Job(ctx, client.Ref{ID: id})
+	switch {
+	case err != nil:
+		return "", err
+	case !client.Terminal(job.GetState()) || after.GetJob().GetStoppedAt() != job.GetStoppedAt():
+		return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("map.over: job %s (%s) is being run again: repeat this one when it has ended", id, job.GetName())}
+	case count == 0:
+		return "", &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("map.over: job %s (%s) has no rows: nothing in it has succeeded", id, job.GetName())}
+	}
+	return f.Name(), errors.Join(w.Flush(), f.Close())
+}
+
+// appendRow appends a line with the parameters of a result and what it has reported, which wins if both have a name.
+// Unlike a row of an exported table it does not depend on the other rows, so neither does its identity.
+func appendRow(line []byte, result *volleyv1.Child) []byte {
+	fields, _ := rows.AppendMembers(nil, result.GetParams())
+	reported, _ := rows.AppendMembers(nil, result.GetOutput())
+	for _, m := range reported {
+		if m.Key != `"metrics"` || m.Value[0] != '{' {
+			fields = append(fields, m)
+			continue
+		}
+		metrics, _ := rows.AppendMembers(nil, m.Value)
+		for _, metric := range metrics {
+			fields = append(fields, rows.Member{Key: `"metrics.` + metric.Key[1:], Value: metric.Value})
+		}
+	}
+	last := make(map[string]int, len(fields))
+	for i, m := range fields {
+		last[rows.Unquote(m.Key)] = i
+	}
+	line = append(line, '{')
+	separator := ""
+	for i, m := range fields {
+		if last[rows.Unquote(m.Key)] == i {
+			line = append(append(append(append(line, separator...), m.Key...), ':'), m.Value...)
+			separator = ","
+		}
+	}
+	return append(line, "}\n"...)
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// deferredJob is what one view copies of a job that is to be completed.
+type deferredJob struct {
+	id           uint64
+	spec         *volleyv1.JobSpec
+	summary      *volleyv1.Job
+	dependencies []*volleyv1.Dependency // with ids
+}
+
+// readDeferredJob refuses all but the owner, operators too: the job runs with its owner's secrets.
+func readDeferredJob(ctx context.Context, eng Engine, who request.Caller, id string) (job deferredJob, err error) {
+	isOwner := false
+	err = request.ViewWholeJob(ctx, eng, id, func(_ *state.State, j *state.Job) {
+		job, isOwner = deferredJob{j.ID, j.Spec, j.Proto(), dependenciesOf(j)}, who.Owns(j)
+	})
+	if err == nil && !isOwner {
+		err = status.Errorf(codes.PermissionDenied, "completes_job: job %d belongs to another user", job.id)
+	}
+	return job, err
+}
+
+// checkCompanionSubmit lets a companion task complete the job that it serves, and submit nothing else.
+func checkCompanionSubmit(ctx context.Context, eng Engine, req *volleyv1.SubmitJobRequest) error {
+	lease, isCompanion := credential.CompanionLease(ctx)
+	if !isCompanion {
+		return nil
+	}
+	refusal := status.Error(codes.PermissionDenied, "a companion task may only complete the job that it serves")
+	if err := eng.View(ctx, func(st *state.State) {
+		if j := st.ServedJob(lease); j != nil && j.IDString() == req.GetCompletesJob() {
+			refusal = nil
+		}
+	}); err != nil {
+		return request.ToStatus(err)
+	}
+	return refusal
+}
+
+// planDeferred is PlanJob for a deferred spec with these dependencies.
+func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depends []*journalv1.Depend) (*volleyv1.PlanJobResponse, error) {
+	out := &volleyv1.PlanJobResponse{KnowsProvenance: true, Deferred: &volleyv1.DeferredPlan{DependsOn: dependenciesWithIDs(spec, depends)}}
+	who := request.RightsOf(ctx)
+	var waiting *volleyv1.JobSpec // of the caller's newest job of this name, if it waits for the same jobs
+	err := eng.View(ctx, func(st *state.State) {
+		out.Deferred.SatisfiedMs = satisfiedForMS(st, depends)
+		j := st.Job(who.JobNamed(st, spec.GetName()))
+		if j != nil && who.Owns(j) && j.Live() && j.IsDeferred() && slices.EqualFunc(j.Depends(), depends, func(a, b *journalv1.Depend) bool { return proto.Equal(a, b) }) {
+			out.LiveJobId, waiting = j.IDString(), j.Spec
+		}
+	})
+	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) &&
+		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && proto.Equal(deferredWork(waiting), deferredWork(spec))
+	return out, request.ToStatus(err)
+}
+
+// satisfiedForMS returns DeferredPlan.satisfied_ms.
+func satisfiedForMS(st *state.State, depends []*journalv1.Depend) *int64 {
+	now, since := time.Now().UnixMilli(), int64(0)
+	for _, d := range depends {
+		switch j := st.Job(d.GetJob()); {
+		case j == nil: // SEQUENTIAL
+		case !j.Satisfies(d):
+			return nil
+		case j.Terminal():
+			since = max(since, j.Stopped)
+		default:
+			since = now
+		}
+	}
+	return new(max(0, now-since))
+}
+
+// deferredWork returns the parts of a deferred spec that say which tasks it will have.
+func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	work := proto.CloneOf(&volleyv1.JobSpec{Space: spec.GetSpace(), Deferred: spec.GetDeferred()})
+	work.Deferred.Reuse, work.Deferred.KeepDone = false, false
+	if records, m := work.Deferred.GetRecords(), work.GetSpace().GetMap(); records != nil {
+		records.ReadAt = 0
+		if len(m.GetData().GetCopies()) == 0 { // a copy is kept if workers do not have the table
+			m.Data, m.Format = nil, records.GetFormat()
+		}
+	}
+	return work
+}

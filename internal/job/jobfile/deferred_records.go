@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// maxClockSkewMS is how far the clock of a file server may be behind the submitter's.
+const maxClockSkewMS = 60_000
+
+// mayDeferRecords reports whether a map waits as a whole for other jobs. With N_TO_N its first tasks start
+// while they run.
+func mayDeferRecords(spec *volleyv1.JobSpec) bool {
+	namesJob := func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" }
+	return slices.ContainsFunc(spec.GetDependsOn(), namesJob) && !slices.ContainsFunc(spec.GetDependsOn(), pairsTasks)
+}
+
+// newDeferredRecords returns how a job file asks to read the records of m, which has not read them yet.
+func newDeferredRecords(root *node, m *volleyv1.Map) *volleyv1.DeferredRecords {
+	head := tableHead(root.get("map"))
+	r := &volleyv1.DeferredRecords{
+		Format: m.GetFormat(), NoHeader: head.NoHeader, ColumnNames: head.Names, SkipLines: head.Skip, Sheet: sheetName(root.get("map")), ReadAt: time.Now().UnixMilli(),
+	}
+	if n := root.get("map").get("partitions"); n != nil {
+		r.Partitions = new(n.b)
+	}
+	for _, n := range listItems(root.get("passEnv")) {
+		r.LiteralEnv = append(r.LiteralEnv, n.text)
+	}
+	return r
+}
+
+func buildOptions(r *volleyv1.DeferredRecords) dataset.BuildOptions {
+	return dataset.BuildOptions{Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(), Partitions: r.GetPartitions()}
+}
+
+// ReadRecords reads the records of a deferred map, in place of any that it has, and checks its placeholders
+// against them. rowsFile has the rows of `over: {job}` as JSON lines, and is empty for other maps. On a worker, l has
+// only its Spec, and diagnostics have no positions.
+func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Diagnostic, err error) {
+	spec, m, records := l.Spec, l.Spec.GetSpace().GetMap(), l.Spec.GetDeferred().GetRecords()
+	root, r := documentOfSpec(spec), &report{}
+	if l.doc != nil {
+		root = l.doc.root
+	}
+	dir, options, read := spec.GetSubmitDir(), buildOptions(records), proto.CloneOf(m)
+	read.Format = records.GetFormat()
+	if rowsFile != "" {
+		dir, read.Over, read.Format, options.Temporary = filepath.Dir(rowsFile), filepath.Base(rowsFile), volleyv1.MapFormat_MAP_FORMAT_JSONL, true
+	}
+	built, err := dataset.Build(ctx, dir, read, options)
+	if err != nil {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		addDataError(r, root, err)
+		return nil, r.error()
+	}
+	_ = l.Data.Close()                 // a temporary file
+	isTranslated := m.GetData() != nil // the coordinator checks its names
+	l.Data, l.Size, m.Data, m.Format = built, read.GetData().GetTasks(), read.GetData(), read.GetFormat()
+	if !isTranslated {
+		sc := specScope(spec)
+		sc.guessedTable = rowsFile == "" && records.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
+		newTemplateChecker(r, spec, sc).checkAll(root)
+		spec.HasFormats = sharding.HasFormats(spec)
+	}
+	if r.failed() {
+		return nil, r.error()
+	}
+	data := &mapData{built: built}
+	if data.set, err = dataset.Open(ctx, spec, built); err != nil {
+		return nil, err
+	}
+	sidecars := &watcher{data: data}
+	if rowsFile != "" {
+		err = watchFilesInRecords(ctx, spec, data)
+	} else {
+		warnOfTable(r, root, "map.over", built.Warnings())
+		warnOfPartitions(r, data.set, m, root)
+		noteRecordsChange(ctx, spec, data)
+		err = sidecars.watchSidecars(ctx, records.GetSidecarEndings())
+	}
+	if p := spec.GetProvenance(); p != nil {
+		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, func(path string) bool { return data.set.HasFile(path) || sidecars.sidecars[path] })
+	}
+	return sortDiagnostics(r.warnings), errors.Join(err, ctx.Err())
+}
+
+// documentOfSpec returns as much of the job file of a deferred map as ReadRecords looks at.
+func documentOfSpec(spec *volleyv1.JobSpec) *node {
+	src, records := newSource(spec.GetName(), ""), spec.GetDeferred().GetRecords()
+	newNode := func(k kind, text string) *node { return &node{kind: k, src: src, line: 1, col: 1, text: text} }
+	root, command, env, m := newNode(kindMap, ""), newNode(kindList, ""), newNode(kindMap, ""), newNode(kindMap, "")
+	for _, word := range spec.GetCommand() {
+		command.items = append(command.items, newNode(kindString, word))
+	}
+	if spec.GetRun() != "" {
+		root.set("run", newNode(kindString, spec.GetRun()))
+	}
+	for _, v := range spec.GetEnv() {
+		if !slices.Contains(records.GetLiteralEnv(), v.GetName()) {
+			env.set(v.GetName(), newNode(kindString, v.GetValue()))
+		}
+	}
+	m.set("over", newNode(kindString, spec.GetSpace().GetMap().GetOver()))
+	if records.Partitions != nil {
+		m.set("partitions", newNode(kindBool, ""))
+		m.get("partitions").b = records.GetPartitions()
+	}
+	root.set("command", command)
+	root.set("env", env)
+	root.set("map", m)
+	return root
+}
+
+// WhyKeepRecords says why a worker on another machine than the submitter's leaves a deferred map the records that
+// were read at its submit; "": it reads them again. A small table travels with its job, so a file of that name
+// here may be another one, unless it was written since.
+func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
+	m := spec.GetSpace().GetMap()
+	if m.GetData() == nil {
+		return ""
+	}
+	if remote.IsURL(m.GetOver()) {
+		if _, err := remote.List(ctx, m.GetOver()); err != nil {
+			return fmt.Sprintf("%s cannot be listed on the worker: %v", m.GetOver(), err)
+		}
+		return ""
+	}
+	found, err := sharding.SearchFiles(ctx, spec.GetSubmitDir(), m.GetOver())
+	if err != nil || len(found.Files) == 0 {
+		return "the worker does not see " + m.GetOver()
+	}
+	first, err := os.Open(found.Files[0].Path)
+	if err != nil {
+		return fmt.Sprintf("tasks cannot read %s: %s", m.GetOver(), errorReason(err))
+	}
+	defer first.Close()
+	var paths []string
+	for _, f := range found.Files {
+		paths = append(paths, f.Path)
+	}
+	since := spec.GetDeferred().GetRecords().GetReadAt() - maxClockSkewMS
+	if len(m.GetData().GetCopies()) > 0 && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
+		return m.GetOver() + " has not been written since"
+	}
+	return ""
+}
+
+// hasChangedPaths reports whether anything that tasks read in place, beside their records, may have changed since
+// its state was recorded. What this machine does not have may have.
+func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isRecord func(path string) bool) bool {
+	p, over := spec.GetProvenance(), spec.GetSpace().GetMap().GetOver()
+	if !filepath.IsAbs(over) {
+		over = filepath.Join(spec.GetSubmitDir(), over)
+	}
+	startDir := provenance.AbsolutePath(spec, ".")
+	isLeftOut := func(path string, info fs.FileInfo) bool {
+		return isRecord(path) || !info.IsDir() && provenance.Ignores([]string{over}, path) || provenance.Ignores(p.GetIgnore(), relOrAbs(startDir, path))
+	}
+	hasChanged := func(abs string, hadFiles bool, recordedChange int64) bool {
+		matches := project.GlobAll(abs)
+		if len(matches) == 0 {
+			matches = project.Glob(abs + ".*") // as in watchNamed
+		}
+		now := provenance.Observe(ctx, abs, matches, defaultWatchedEntries, isLeftOut)
+		if now.Files == 0 {
+			return hadFiles
+		}
+		return now.Truncated || now.ChangedAt > recordedChange && now.ChangedAt > p.GetWatchedAt()-maxClockSkewMS
+	}
+	watched := map[string]bool{}
+	for _, w := range p.GetWatched() {
+		watched[w.GetPath()] = true
+		if !w.GetCopied() && hasChanged(provenance.AbsolutePath(spec, w.GetPath()), len(w.GetDigest()) > 0, w.GetChangedAt()) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool {
+		return in.GetExternal() != "" && !watched[sharding.InputName(in)] && hasChanged(in.GetExternal(), in.GetSize() > 0, p.GetWatchedAt())
+	})
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/rows"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// maxRecordsChecked is how many records of a table are searched for the name of a file.
+	maxRecordsChecked = 1000
+	// maxFieldDepth is how deep in a record such names are found.
+	maxFieldDepth = 3
+)
+
+// noteRecordsChange sets Provenance.records_changed_at, unless the records may stand for data that nothing
+// watches: then all of them run again after a new result of a dependency.
+func noteRecordsChange(ctx context.Context, spec *volleyv1.JobSpec, data *mapData) {
+	p := spec.GetProvenance()
+	if p == nil || data.set.IsRemote() {
+		return
+	}
+	p.RecordsChangedAt = data.built.ModifiedAt
+	if spec.GetSpace().GetMap().GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
+		return
+	}
+	if states, err := statFilesInRecords(ctx, spec, data, maxRecordsChecked); err != nil || len(states) > 0 {
+		p.RecordsChangedAt = 0
+	}
+}
+
+// watchFilesInRecords makes the files that a record names part of its identity: a job may write another mask, and
+// report the same path for it.
+func watchFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapData) error {
+	states, err := statFilesInRecords(ctx, spec, data, data.set.Records())
+	if err != nil {
+		return err
+	}
+	return data.built.AddToIdentities(ctx, states)
+}
+
+// statFilesInRecords returns the sizes and times of the files that the first records name, by record.
+func statFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapData, records uint64) (map[uint64][]byte, error) {
+	r := data.set.NewReader(ctx)
+	defer func() { _ = r.Close() }() // opened for reading
+	states, dir := map[uint64][]byte{}, cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir())
+	var record []byte
+	for i := range min(records, data.set.Records()) {
+		var err error
+		if record, err = r.AppendJSON(record[:0], i); err != nil {
+			return nil, err
+		}
+		if state := appendFileStates(nil, dir, string(record), maxFieldDepth); state != nil {
+			states[i] = state
+		}
+	}
+	return states, nil
+}
+
+// appendFileStates appends size and time of each file that a JSON value names, relative to dir.
+func appendFileStates(states []byte, dir, value string, depth int) []byte {
+	switch {
+	case depth < 0 || !strings.Contains(value, `"`):
+	case value[0] == '{':
+		members, _ := rows.AppendMembers(nil, value)
+		for _, m := range members {
+			states = appendFileStates(states, dir, m.Value, depth-1)
+		}
+	case value[0] == '[':
+		for _, element := range rows.AppendElements(nil, value) {
+			states = appendFileStates(states, dir, element, depth-1)
+		}
+	default:
+		path := rows.Unquote(value)
+		if !mayBePath(path) {
+			break
+		}
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(dir, path)
+		}
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			states = binary.AppendVarint(binary.AppendVarint(states, info.Size()), info.ModTime().UnixNano())
+		}
+	}
+	return states
+}
