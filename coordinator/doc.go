@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package coordinator assembles a coordinator: journal, engine, worker sessions
-// and the API, behind one gRPC server.
+// and the API, behind one gRPC server. When it is closed, workers keep running
+// and reconnect.
 //
 // # Standalone
 //
@@ -16,7 +17,7 @@
 // a job's files are stored on a majority before its submit is answered. On a loss
 // of leadership, sessions and watches end and the journal is reopened in this
 // process; the listener stays open. A coordinator that joins, or has a new
-// address, asks for admission until it gets it (admission.go).
+// address, asks for admission until it gets it.
 //
 // API callers and the other coordinators' journals share one port. With Config.TLS
 // they are told apart by ALPN and identified by their certificates (package auth).
@@ -24,38 +25,25 @@
 //
 // # Unauthenticated callers
 //
-// Callers without a certificate get a bounded number of connections, each limited
-// in time and bytes, and may call Join. Unfinished handshakes are bounded as well
-// (connlimit.go). A call is refused before its message is read. Every decoder of
-// network input has a fuzz target: the first line without TLS (FuzzKnock), TLS and
-// HTTP/2 (FuzzPort, against a running server), messages of calls and sessions
-// (FuzzCall, FuzzSession); in package auth forwarded callers and join requests
-// (FuzzHandedOn, FuzzJoin); in internal/cluster/pki identities, tokens and certificates
-// (FuzzParseURI, FuzzParseToken, FuzzParseRequest, FuzzDecode); in package journal
-// the hello, records and backups (FuzzReadHello, FuzzDecodeLog, FuzzVerifyBackup);
-// in internal/cluster/gossip packets, streams and member metadata (FuzzSniffer, FuzzMeta,
-// FuzzMessage). Their seeds run with every test, and TestHostileBytes and
-// TestHostileCalls send seeded noise. `make fuzz` fuzzes further, and
-// VOLLEY_HOSTILE_ROUNDS=100 makes the tests send more.
+// Callers without a certificate get a bounded number of connections, each limited in time
+// and bytes, and may call Join. Unfinished handshakes are bounded as well. A call is
+// refused before its message is read. Every decoder of network input has a fuzz target.
+// TestHostileBytes and TestHostileCalls send seeded noise, and more of it with
+// VOLLEY_HOSTILE_ROUNDS=100.
 //
 // # HTTP
 //
 // Config.HTTP serves the metrics and package awsbatch on a port of their own, on any
-// address, since each request to the latter is signed (FuzzSignature there).
+// address, since each request to the latter is signed.
 //
 // # Gossip
 //
 // With Config.Gossip the coordinator joins the cluster's gossip as soon as it has
 // keys, from its directory or from the state. Gossip only triggers probes of
 // workers over their sessions, and suggests addresses of coordinators, which are
-// verified. Nothing else depends on it. See gossiper.
+// verified. Nothing else depends on it.
 //
 // The gossip keys are in the journal, so the next leader knows how far a rotation
 // has come. Workers get the keys when they join, at the start of each session, and
 // when the keys change, unless their certificate is revoked.
-//
-// # Closing
-//
-// Close ends watches and sessions, stops the gRPC servers and the engine, leaves
-// gossip and closes the journal. Workers keep running and reconnect.
 package coordinator

@@ -16,10 +16,9 @@
 //
 // # Spaces
 //
-// NewSpace validates a sweep; a Space has Len and At. At costs O(parameters),
-// whatever the size: a space of 10¹⁸ points is a few kilobytes. Only what
-// `when` and `exclude` tie together is enumerated, once, at most
-// MaxCombinations of them.
+// Space.At costs O(parameters), whatever the size: a space of 10¹⁸ points is a
+// few kilobytes. Only what `when` and `exclude` tie together is enumerated,
+// once, at most MaxCombinations of them.
 //
 // The order of the points is part of the contract:
 //
@@ -47,14 +46,11 @@
 //
 // # Placeholders
 //
-// In a command word, an environment value and a shell line `{name}` is the
-// value of a parameter, `{{name}}` the text {name}, and `${name}` is left to
-// the program; braces around anything but a name are text (Placeholders).
-// `{name!:03d}` is the value in a Format, and `{name:03d}` in a job file. A
-// shell line puts each value where it stands as data, in any of the shells that
-// /bin/sh may be: no value runs anything, ends a quote or a here-document, or
-// arrives changed. Where that cannot be had, ParseShellTemplate refuses the
-// place, or Append the value.
+// [Placeholders] and [Format] have the syntax. A shell line puts each value
+// where it stands as data, in any of the shells that /bin/sh may be: no value
+// runs anything, ends a quote or a here-document, or arrives changed. Where
+// that cannot be had, ParseShellTemplate refuses the place, or Append the
+// value.
 //
 // Parameters and the columns of a table may have any names. Templates and
 // variables know them by their aliases (ColumnAliases), which package jobfile puts into the braces;

@@ -1,32 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package worker is the agent of a node: it takes leases from the coordinator, runs their tasks and
-// reports how they ended.
+// reports how they ended. Package core has the rules, and package executor runs a task.
 //
-//	a, err := worker.New(worker.Config{DataDir: dir, Dial: dial, Logger: log})
-//	err = a.Run(ctx) // until ctx ends
+// # Locks
 //
-// # Parts
-//
-// Package core has the rules for leases, reports, the Hello and when a task may start. Package executor
-// runs a task. [Agent] wires the parts in between, each in a file of its own:
-//
-//	connector            keeps a session with the coordinator, applies its messages, sends news
-//	link                 the current session, for the other parts
-//	scheduler            jobs, leases and capacity; assigns tasks to slots; adopts tasks
-//	slot                 a goroutine that runs one task after the other
-//	startGate            no task starts while the coordinator may have given it to others
-//	permits              permits for the tasks of jobs with limits
-//	multiNodeJobs        starts ranks together with those on other workers
-//	reporter             cuts results into reports and spools them
-//	machineWatcher       drains the worker before its machine ends
-//	gossiper             the worker's membership in gossip
-//	supervisorHeartbeat  tells the supervisor that the coordinator is in reach
-//
-// The parts share one lock, stateLock, which is held for a fraction of a microsecond per task. A slot
-// records its result in the columns of the next report and takes its next index in one critical section,
-// so the steady path has no goroutine switch and no allocation per task. The order of locks is
-// reporter.flushMu, the state lock, the lock of a task.
+// The parts of an [Agent] share one lock, stateLock, which is held for a fraction of a microsecond per
+// task. A slot records its result in the columns of the next report and takes its next index in one
+// critical section, so the steady path has no goroutine switch and no allocation per task. The order of
+// locks is reporter.flushMu, the state lock, the lock of a task.
 //
 // # Promises
 //
@@ -65,23 +47,16 @@
 //
 // # What a task sees
 //
-// Its environment is a clean base (the worker's PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR, or
-// see [Config.UseBaseEnvOfJobs]), defaults for threads and for Python's output, the job's own variables,
-// and VOLLEY_* and AWS_BATCH_*. A parameter of more than 96 KiB or with a zero byte gets no variable, since
-// that would keep the process from starting. Its working directory is
-// the job's, or its own below the data directory (see package workdir), which is removed if the task
-// leaves nothing in it. Unchanged inputs, the file of records, and a recorded results.json with nothing
-// beside it do not count.
+// Of the worker's environment it gets only PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR; see also
+// [Config.UseBaseEnvOfJobs]. A parameter of more than 96 KiB or with a zero byte gets no variable, since
+// that would keep the process from starting. Its working directory is the job's, or its own below the data
+// directory (see package workdir), which is removed if the task leaves nothing in it. Unchanged inputs, the
+// file of records, and a recorded results.json with nothing beside it do not count.
 //
 // What the task writes to results.json or to VOLLEY_SOCKET becomes its output, at most 64 KiB. In a shared
 // working directory, results.json is read only for a job with one task. Invalid or larger output is left
-// out, and the reason says so. The outcome depends only on the process and its devices.
-//
-// Of each of its two streams, Config.MaxOutputBytes are kept: the beginning and the end of a longer one,
-// with a line between them that says what is missing. The task keeps running.
-//
-// With Config.OutputStore, task output is also copied to the store; see package logs. A leaving worker
-// waits at most half a minute for the last copy.
+// out, and the reason says so. The outcome depends only on the process and its devices. A leaving worker
+// waits at most half a minute to copy what tasks have printed to Config.OutputStore.
 //
 // # Fused processes
 //
@@ -101,26 +76,15 @@
 //
 // # Checkpoints
 //
-// Package saver restores a task's checkpoint directory before its process starts, and saves it while it
-// runs. What a killed worker left unsaved is saved by the next process of its data directory. Its first
-// Hello lists these tasks as running, and they are handed back when everything is stored. If they were
-// queued again at once, their next attempts would start without that checkpoint and fence it off.
-//
-// # Devices
-//
-// With Config.Devices the worker knows its GPUs, and a task starts when those of its lease have room; see
-// package devices. Package tasksample tells the coordinator what running tasks use.
+// What a killed worker left unsaved is saved by the next process of its data directory. Its first Hello
+// lists these tasks as running, and they are handed back when everything is stored. If they were queued
+// again at once, their next attempts would start without that checkpoint and fence it off.
 //
 // # Ranks of multi-node jobs
 //
 // A lease of a multi-node job starts all its ranks at once: they take slots, prepare, and wait there. The
 // worker reports when all are ready, and starts them once, when the coordinator says so. Both states are
 // reported again in every session. A rank that is revoked before the start is handed back, not killed.
-// The ranks of a lease share one sandbox and their GPUs; see packages sandbox and devices.
-//
-// With Config.Peer, ranks can start programs beside the ranks of other nodes; see package peer. That needs
-// the secret of the start, which only the workers of the attempt have. The node names that ranks get are
-// not host names: `volley rsh` takes the place of ssh.
 //
 // # Limits
 //
@@ -133,12 +97,6 @@
 // VOLLEY_LIMIT_TOKEN_NAME (with '_' for '-' in the name). The agent renews it, as does the next agent for
 // tasks that it adopts. A permit that cannot be renewed in time is lost: the task is killed without its
 // grace period before another gets the permit, and is reported as preempted.
-//
-// # Gossip
-//
-// With Config.Gossip the worker joins its cluster's gossip once it has keys, which come with its session.
-// It announces what it is and its load, learns the addresses of coordinators (Coordinators, for Dial), and
-// probes its session's coordinator when gossip suspects it. Gossip decides nothing else.
 //
 // # Effect on the process
 //

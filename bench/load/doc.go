@@ -3,12 +3,6 @@
 // Package load drives a coordinator with a known load and measures what comes
 // out: it is what `volley bench` runs.
 //
-// The benchmarks share one frame. Dispatch runs tasks that do nothing through
-// real workers, spawn runs processes, jobs compares separate jobs with one
-// array of as many processes, latency measures from the call of
-// SubmitJob to the first process of the job, and scale connects thousands of
-// simulated workers, which speak the real protocol over streams of their own.
-//
 // The coordinator is one of this process, one in a process of its own, or one that runs already. The
 // first two keep their data in a directory that is made for the run and removed after it; both are real
 // servers with the journal fsynced, reached over loopback TCP. Workers that only pretend to run tasks

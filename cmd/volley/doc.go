@@ -2,10 +2,7 @@
 
 // Command volley is the client, the coordinator and the worker of Volley.
 //
-// Each command has a file named after it, with its constructor (newRunCommand), flags, help and
-// client calls. The commands share [app], which holds the streams and global flags and connects to
-// a coordinator (app.go); the [session] that it opens; the [signalHandler]; and the one place that
-// turns errors into exit statuses (exit.go).
+// Each command has a file named after it. Errors become exit statuses only in exit.go.
 //
 // The first SIGINT or SIGTERM asks the command to stop: `run` terminates its job and keeps the
 // finished results, and servers release their work. The second one ends the process at once. The

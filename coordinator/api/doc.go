@@ -3,18 +3,12 @@
 // Package api implements the gRPC services for clients on top of the engine's
 // commands and views. It has no durable state, only caches of points and plans.
 //
-// [Server] assembles one type for each group of calls: submitter,
-// jobController, jobDescriber, jobLister, resultLister, explainer, logService
-// and [WatchService] for jobs; clusterService, nodeService, queueService,
-// limitService and [BlobService] for the rest.
-//
 // Every response is durable: commands are answered after their batch is
 // committed, and reads wait for any batch that they may have seen part of (see
 // package engine).
 //
-// Work that grows with the number of points, such as rendering parameters or
-// comparing with earlier jobs, runs in the call's goroutine and not in the engine's.
-// It is in the packages points, jobspec, jobresults and planner of coordinator/internal.
+// Work that grows with the number of points, such as rendering parameters or comparing
+// with earlier jobs, runs in the call's goroutine and not in the engine's.
 //
 // # Blocking
 //

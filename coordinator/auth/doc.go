@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package auth authenticates and authorizes the callers of a coordinator, and
-// issues their certificates. [Authorizer] has the interceptors, [Revocations]
-// the revoked certificates, [Auditor] the audit log, and [Service] implements
-// AuthService.
+// issues their certificates.
 //
 // # Authentication
 //

@@ -21,29 +21,18 @@
 // The ranks of a multi-node job start when all of its workers have reported, in
 // their current sessions, that their ranks are ready. This is kept in memory
 // only: workers report it again after every Hello, along with any start message
-// that they have received.
-//
-// # Images
-//
-// [Images] passes what workers report of container images to package imageshare,
-// and its orders back. This too is in memory only.
-//
-// # Suspected workers
-//
-// Suspect probes a worker over its session. The hint may come from any source,
-// since only the worker's answer counts; see package engine.
+// that they have received. What they report of container images is not stored
+// either.
 //
 // # Blocking
 //
-// Release is called by the engine and only appends to queues. Each session has
-// one goroutine that receives and one that sends. A report blocks the receiver
-// while the engine's inbox is full: that is the back-pressure on workers. Task
-// output travels on the same stream but has its own flow-control credit, so a
-// slow log reader never delays reports. If a worker exceeds its credit and the
-// reader falls too far behind, the read fails.
+// Release is called by the engine and only appends to queues. A report blocks
+// the receiver while the engine's inbox is full: that is the back-pressure on
+// workers. Task output travels on the same stream but has its own flow-control
+// credit, so a slow log reader never delays reports. If a worker exceeds its
+// credit and the reader falls too far behind, the read fails.
 //
-// Every message proves that its worker is alive. The engine learns this from
-// each report and heartbeat, and periodically from other messages.
+// Every message proves that its worker is alive.
 //
 // # Devices
 //

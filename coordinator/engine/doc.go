@@ -63,8 +63,7 @@
 //
 // # Types
 //
-// Core is the machine without goroutines, clock or channels, which the simulator drives
-// step by step. Its timeouts are in livenessTracker, drainTimers and holdTimers, and its
-// snapshots in snapshotter. Engine is the goroutine around it. While submits come in bursts, the heap holds
-// 32 MiB more garbage: see submitBurst.
+// Core is the machine without goroutines, clock or channels, which the simulator drives step by step.
+// Engine is the goroutine around it. While submits come in bursts, the heap holds 32 MiB more garbage: see
+// submitBurst.
 package engine

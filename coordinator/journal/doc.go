@@ -3,30 +3,8 @@
 // Package journal is a durable, ordered log of opaque records, with snapshots
 // and leadership. Only the engine interprets the records.
 //
-// There are two implementations, both checked by the suite in package
-// journaltest. Raft is hashicorp/raft over files, with one code path for one
-// node and for several. journaltest.Memory is for tests: it has no goroutines
-// and no clock, and injects faults.
-//
-// # The caller's loop
-//
-//	for {
-//		select {
-//		case <-j.Ready():
-//			for ev, ok := j.Next(); ok; ev, ok = j.Next() {
-//				switch ev.Kind {
-//				case journal.EventRestore:   // drop the state, read ev.Snapshot, close it
-//				case journal.EventCommitted: // ev.Own: release effects; else: apply
-//				case journal.EventLeading:   // start to decide and to propose
-//				case journal.EventFollowing: // drop the speculative state
-//				case journal.EventFailed:    // stop
-//				}
-//			}
-//		case cmd := <-inbox:
-//			data := apply(cmd) // speculation
-//			err := j.Propose(data)
-//		}
-//	}
+// Raft is hashicorp/raft over files, with one code path for one node and for
+// several. Package journaltest checks an implementation against this contract.
 //
 // Events are pulled (Ready, Next), not sent through a channel. A channel of
 // events would need a goroutine to feed it, which would make the

@@ -20,12 +20,8 @@
 // difference is charged afterwards, and no permit of any cost is granted while
 // a rate is used up. So a budget is exceeded at most by the requests in flight.
 //
-// # Life of a permit
-//
-// A worker asks (PermitRequest). The amount that may be granted in the next
-// second is journaled first (LimitReserve). Then the worker gets permits
-// (PermitBlock), up to 200 ms ahead of their time, so that tasks need not wait
-// for a round trip.
+// Workers get permits up to 200 ms ahead of their time, so that tasks need not
+// wait for a round trip.
 //
 // # Time
 //

@@ -9,11 +9,6 @@
 // replay never runs the scheduler, so it may change between versions. It has
 // no clock and no randomness.
 //
-// Each Plan is a round, which gives the classes their turns and grants their tasks. It uses
-// a multiNodePlacer to find workers for multi-node jobs, reservations to hold workers for
-// the first classes in line, a forecast of when room comes free, and a rebalancer to take
-// tasks back.
-//
 // # What it examines
 //
 // Work is examined by class (owner, queue, priority, shape, place), never by task, and
@@ -27,9 +22,9 @@
 // start in the order of their age.
 //
 // A class that may have room is offered the fullest workers first, so that empty
-// ones stay for large tasks, or the emptiest if its jobs are to be spread. The
-// state keeps them in that order, see state.EachWithRoom. Workers with devices
-// are kept for tasks with devices, see state.KeepsOffDevices.
+// ones stay for large tasks, or the emptiest if its jobs are to be spread.
+// Workers with devices are kept for tasks with devices, see
+// state.KeepsOffDevices.
 //
 // # How much a lease holds
 //
@@ -84,11 +79,11 @@
 // that those who wait together get equal parts. While at most one user waits, new use counts a quarter: filling
 // an idle cluster costs little.
 //
-// If several owners wait, fairTurns gives the turns. The first in line is granted slots until it is
-// behind the next, and at once its weight's part of a worker's free slots. The first for CPUs and the first
-// for GPUs are compared by their parts of the cluster. Each of the first two owners that find no room
-// gets a worker kept, for each kind. Then the line is left unless a roomFinder knows room for something that
-// it asks for, so a Plan does not visit 1,000 owners who wait for the same (BenchmarkPlanUsers).
+// The first in line is granted slots until it is behind the next, and at once its weight's part of a
+// worker's free slots. The first for CPUs and the first for GPUs are compared by their parts of the cluster.
+// Each of the first two owners that find no room gets a worker kept, for each kind. Then the line is left
+// unless a roomFinder knows room for something that it asks for, so a Plan does not visit 1,000 owners who
+// wait for the same (BenchmarkPlanUsers).
 //
 // A kept worker is open to whoever is ahead, which would starve larger tasks among owners who are level. So if smaller
 // tasks wait, the first in line gets a drain instead: its worker empties until the task starts, see drainer. For a large
@@ -122,9 +117,8 @@
 // longer the next time. What an exclusive task or a share of a GPU counts depends on the node (with GPUs of several
 // sizes, on the smallest that would do), so they wait for a node on which they fit into what is left.
 //
-// The limit of a pool is one more bound beside the quotas of a job, so the quotaKeeper keeps it, and preemption
-// frees it. All code that looks for room handles a job in one pool. A job whose queue has several is passed to it
-// once for each, in their order, as a state.Job.InPool; see poolKeeper. Room that is reserved for it may be in any.
+// The limit of a pool is kept and freed like a quota. A job whose queue has several pools is tried in each, in
+// their order; room that is reserved for it may be in any.
 //
 // # Multi-node jobs
 //
@@ -136,28 +130,21 @@
 // it on its workers. Other classes get one kept worker instead. There is one reservation
 // at a time, for one of the first two owners in line. A job that can never fit is not in line.
 //
-// In 10,000 simulated pairs of such jobs on few nodes, with small jobs between them, none
-// that was first in line started later than it would have if nothing had passed it. The
-// nodes were used to 57.6 %, and to 54.7 % with strict FIFO
-// (go test ./coordinator/sim -run TestMultiNodePairs -pairs 10000 -v).
-//
 // # Preemption
 //
-// After a full plan the preemptor goes through the classes that still wait, in their order: those of a tier above 0,
-// and those whose owner has long had less than half of an equal part of a pool that reclaims (poolUse). For each
-// task, or for all nodes of a multi-node job, a victimSearch finds the worker on which the lowest tier, and of that
-// the least unsaved work, makes room, within the preemptionBounds. The work of a multi-node job is the sum over its
-// ranks. Within a tier, a grace of up to 30 s goes first, or else the shortest; one above 5 minutes goes last,
-// whatever the tier (stopOrder). For a job at a quota, quotaHolders first chooses victims that hold it, on any node.
-// A compute reservation binds all tiers, so enough is stopped that the reserve stays free. Room that stops under way
-// will free counts first, and tasks that have not started are only taken back. The search is greedy: no victim of its
-// choice could be spared, but a cheaper choice may exist. After 50,000 running tasks it settles for the cheapest so
-// far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
+// Work may preempt if its tier is above 0, or if its owner has long had less than half of an equal part of a pool
+// that reclaims. For each task, or for all nodes of a multi-node job, a victimSearch finds the worker on which the
+// lowest tier, and of that the least unsaved work, makes room, within the preemptionBounds. The work of a multi-node
+// job is the sum over its ranks. Within a tier, a grace of up to 30 s goes first, or else the shortest; one above 5
+// minutes goes last, whatever the tier (stopOrder). For a job at a quota, quotaHolders first chooses victims that
+// hold it, on any node. A compute reservation binds all tiers, so enough is stopped that the reserve stays free. Room
+// that stops under way will free counts first, and tasks that have not started are only taken back. The search is
+// greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks it
+// settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
 //
-// With the Preempt entries goes a KeepRoom entry. It closes the worker to all classes, and
-// keptRoomGranter gives the room to the job as it comes free. quotaKeeper keeps the quota that it will take.
-// That is in the state, so the next leader goes on with it. A stop is in vain only if the job is cancelled,
-// has its quota lowered, or finds room elsewhere first, or if the worker goes away.
+// The room and the quota that come free are kept for the job. That is in the state (KeepRoom), so the next
+// leader goes on with it. A stop is in vain only if the job is cancelled, has its quota lowered, or finds
+// room elsewhere first, or if the worker goes away.
 //
 // There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves nobody with
 // less than half of an equal part, with which they could reclaim. So a task or multi-node job that is all its owner

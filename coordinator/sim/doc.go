@@ -16,37 +16,14 @@
 //
 // # Faults
 //
-// Without a scenario, a run mixes all of these:
+// A run mixes faults of coordinators, disks, clocks, network and workers; a
+// scenario (Options.Scenario) injects only one kind. docs/testing.md lists
+// them. The seed also decides whether a run has devices, limits, several users
+// or bursts of short jobs, so a few seeds do not cover all of these.
 //
-//   - Coordinators are killed, singly or all at once, by a signal or a power
-//     cut that loses or tears unsynced writes. They are paused for up to ten
-//     minutes.
-//   - Their disks fail, fill up, become slow and flip bits. A node that finds
-//     its disk damaged starts empty, without a vote until it is admitted again.
-//   - Clocks are stepped by up to an hour, and drift at changing rates.
-//   - Coordinators are partitioned in one direction or both, for long or
-//     flapping. Messages are lost, duplicated, delayed and reordered.
-//   - Workers are killed, suspended, drained and partitioned, or leave. Their
-//     agents are stopped or killed while tasks run, and replaced in time or too
-//     late.
-//   - Connections break, and each end notices at a different time. Clients
-//     retry unanswered calls. Gossip suspects dead workers late, and live ones.
-//
-// In a third of the runs, workers have devices that fail, recover and are
-// cordoned, and jobs ask for them. In a quarter, limits are created, reserved
-// and deleted. In a quarter, only coordinators fail. In half, jobs have several
-// users, groups and queues, whose weights, quotas, tiers and pools change.
-//
-// In an eighth, bursts of short separate jobs are queued for the slots of workers.
-//
-// A scenario injects only one kind of fault: see Options.Scenario and
-// docs/testing.md.
-//
-// The workload includes multi-node jobs: workers prepare their ranks, and
-// coordinators run the barrier of package dispatch. RunPair is a separate
-// simulation of two multi-node jobs that compete for a few nodes. It has faults
-// only on request, and checks that backfilling delays neither job. Package
-// sharesim measures how fair the order is over days.
+// RunPair is a separate simulation of two multi-node jobs that compete for a
+// few nodes. It has faults only on request, and checks that backfilling delays
+// neither job. Package sharesim measures how fair the order is over days.
 //
 // # Time and order
 //

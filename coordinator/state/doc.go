@@ -15,32 +15,12 @@
 // Refused entries are not journaled; entries read back from the journal are
 // never refused, and the caller stops the node when one is.
 //
-// Effects must not be acted on before the entry is durable. They are a closed
-// set of types, see Effect.
+// Effects must not be acted on before the entry is durable.
 //
-// A State is not safe for concurrent use. Freeze gives a copy that may be
-// written to a snapshot by another goroutine while the State goes on.
-//
-// # Parts
-//
-// State applies grants itself, and routes other entries to the part that owns them.
-// Each part is a type in a file of its own, with
-// its snapshot and its invariants, and uses only parts that are listed before it:
-//
-//	Access          join tokens, identities, revocations, gossip keys
-//	Limits          cluster-wide limits, and what was used under them
-//	queueTable      settings of queues
-//	PoolTable       settings of pools, the pools of each queue, and what leases hold in each
-//	QuotaTable      quotas, and what users, groups and queues have in use
-//	accountTable    what owners and groups hold and have used, by the weights of ShareSettings
-//	lineTable       classes with work, in the fair order of their owners
-//	jobTable        jobs by number, name and idempotency key, and the JobIndex; copy on write
-//	workerTable     workers by number, node and free room; each Worker has a deviceTable
-//	leaseTable      leases, what workers are charged for them, revocations
-//	multiNodeJobs   phases of multi-node jobs
-//	jobLifecycle    submit, dependencies, cancel, rerun, end and purge of jobs
-//	resultRecorder  starts, checkpoints and results of attempts; retries
-//	nodeLifecycle   Hello, drain, device health and loss of workers; it has the spotAccount
+// Each part of a State has its own snapshot and invariants, and no two parts
+// use each other. A State is not safe for concurrent use. Freeze gives a copy
+// that may be written to a snapshot by another goroutine while the State goes
+// on.
 //
 // # Jobs
 //
@@ -66,11 +46,11 @@
 //	depFailed  failed because a dependency failed
 //	(none)     pending, if it has no record either
 //
-// A task that has started has a record of 28 bytes in a chunk of 1024
-// neighbours; chunks exist only where records do. Leased tasks are in the
-// `remaining` set of exactly one lease. Rarer data (earlier attempts,
-// outputs, metrics, GPU use, checkpoints) is kept beside the records of the chunk. Outputs
-// stay there until a StoreOutputs entry moves them to a blob: see package api.
+// A task that has started has a record of 28 bytes in a chunk of 1024 neighbours; chunks
+// exist only where records do. Leased tasks are in the `remaining` set of exactly one
+// lease. Rarer data (earlier attempts, outputs, metrics, GPU use, checkpoints) is kept
+// beside the records of the chunk. Outputs stay there until a StoreOutputs entry moves
+// them to a blob: see package jobresults.
 //
 // # Events
 //
@@ -93,18 +73,17 @@
 // was added up. Once in a half-life all use is halved and the clock starts again. While at most one owner
 // waits for a kind, the clock runs at a quarter of its pace: use that nobody competes for is cheap.
 //
-// Lines keeps the owners with work sorted by Standing: use, plus what they hold as if it went on for an
-// hour, divided by the weight. The end of that hour moves in steps of ten seconds; in between, an entry
-// moves only the owners whose leases or classes it changes.
+// Lines keeps the owners with work sorted by Standing: use, plus what they hold as if it went on for a
+// fixed time, divided by the weight. The end of that time moves in steps of ten seconds; in between, an
+// entry moves only the owners whose leases or classes it changes.
 //
 // Accounts never refuse an entry. Snapshots of format 6 have no use, so it is forgotten once, with the
 // first entry of a newer format: from then on all coordinators agree.
 //
 // # Pools
 //
-// A job runs in the pools of its queue, or in the one that it names, or else in the BuiltInPool. Place.Matches looks
-// that up each time, so a change of settings touches no job. Pools may overlap: a grant says in which one its
-// lease is, and the lease counts there until it ends.
+// The pools of a job are looked up each time, so a change of settings touches no job. Pools may overlap: a grant
+// says in which one its lease is, and the lease counts there until it ends.
 //
 // # Devices
 //

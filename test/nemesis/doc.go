@@ -1,26 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package nemesis runs a real cluster in network namespaces and does to it what
-// happens to clusters.
+// Package nemesis runs a real cluster in network namespaces while it kills and
+// stops processes and disturbs the network.
 //
-//	go test ./test/nemesis                         a short life, in `make test`
-//	make nemesis NEMESIS='-seed 7 -duration 5m'        the long one
-//	make nemesis-limits NEMESIS='-duration 20m'        the long one of limits
+// docs/testing.md says how to run it. A seed draws the plan, which is logged; when
+// exactly it meets the cluster is not up to it.
 //
-// Three coordinators, some workers and two nodes of clients, each in a node of
-// package netns, are set up by the commands of the operator's guide. Clients
-// submit arrays, ask, list, cancel and submit again, through any coordinator,
-// while two lanes of faults go on, one for coordinators and one for workers: kills,
-// stops, power cuts, partitions in one direction or both, links that flap or lose,
-// delay, reorder and repeat packets. A seed draws the plan, which is logged; when
-// exactly it meets the cluster is not up to it. docs/performance.md has the
-// latest results.
-//
-// The long run has four workers, as root with the sandbox, and eight clients that submit
-// 50,000 tasks of 5 to 50 ms. Half of the clients know all coordinators and retry calls,
-// as volley does; the others ask any one coordinator once. Its flags are -seed, -duration,
-// -tasks, -lease (--worker-lease), -volley (a program to test) and -keep (a directory for
-// logs and data).
+// Half of the clients know all coordinators and retry calls, as volley does; the others
+// ask any one coordinator once. `go test ./test/nemesis -args -h` lists the flags.
 //
 // # What is checked
 //
@@ -38,11 +25,10 @@
 // The time from a fault of the leader to the first acknowledged submit that was
 // begun after it is measured, and judged by nobody: it depends on the machine.
 //
-// RunLimits has one witness instead: a server that tasks use under limits. No window
-// of it may have more than they say, and they must be used again after the faults. Its
-// long run has sixteen workers (-workers) whose wall clocks step by up to an hour every
-// seven seconds (-stepped); -amount is the limit per minute. It never stops a whole
-// machine, because nobody can take a connection away from a stopped task.
+// RunLimits has one witness instead: a server that tasks use under limits. No window of
+// it may have more than they say, and they must be used again after the faults. It
+// never stops a whole machine, because nobody can take a connection away from a stopped
+// task.
 //
 // # Time, blocking, files
 //

@@ -3,11 +3,6 @@
 // Package checkpoint stores a task's directory in an object store, so that the next attempt can
 // resume from it on any machine.
 //
-//	repo := checkpoint.NewRepo(store)
-//	history, err := repo.Open(ctx, "CLUSTER/17/3", checkpoint.Attempt{Lease: 42, Node: "gpu-1"})
-//	at, err := history.Restore(ctx, dir)    // before the task starts
-//	at, err = history.Commit(ctx, dir, nil) // while it runs, and at its end
-//
 // # Layout of the store
 //
 //	blocks/ab/ab12…    up to 16 MiB of file content, named by its SHA-256

@@ -14,8 +14,7 @@
 // # News for the coordinator
 //
 // Events are sent at once, and the same harmless event at most every 30 seconds. Samples are sent once
-// a second, only of devices that have changed, and of all after each Hello. For eight devices that have
-// all changed these are 175 bytes.
+// a second, only of devices that have changed, and of all after each Hello.
 //
 // A task that fails is reported up to 300 ms late, in case one of its devices turns out to be the cause.
 //

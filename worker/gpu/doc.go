@@ -2,19 +2,7 @@
 
 // Package gpu samples the GPUs of a node, detects failures, and accounts for each task's GPU usage.
 //
-//	src, err := gpu.Open(log)                        // NVML, or none
-//	src, err := gpu.OpenFake("gpus.yaml", log)       // scripted
-//	m := gpu.NewMonitor(src, gpu.Options{Event: onEvent, Log: log})
-//	go m.Run(ctx)
-//	m.Start(gpu.Task{Key: k, Devices: []int{0}, ShareMilli: 1000, PID: pid})
-//	use, ok := m.End(k)
-//
-// # Parts
-//
-// A [Source] supplies readings: NVML on Linux with cgo (the driver library is loaded at run time), a
-// script, or nothing. A [Monitor] samples it once a second, watches its events, and feeds a [Tracker],
-// which divides device usage among the tasks on each device. [NewCollector] exports the latest sample
-// to Prometheus. If the source has no devices, [UnseenWarning] says whether the machine has some.
+// NVML needs Linux and cgo; the driver library is loaded at run time.
 //
 // # Devices
 //
@@ -33,9 +21,6 @@
 // calls to a dying device may, blocks only that goroutine: the latest sample ages ([Sample.At],
 // [Monitor.Stale]), tasks keep running, and Run still returns when its context ends. All other methods
 // of Monitor take a lock for microseconds.
-//
-// A sample of eight scripted devices with two tasks each takes 25 µs; with the mock of NVML 140 µs,
-// plus the time spent in the driver (go test ./worker/gpu -bench 8).
 //
 // # Health
 //

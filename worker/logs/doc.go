@@ -5,11 +5,9 @@
 //
 // # Serving
 //
-// A [Server] belongs to one session with the coordinator. It answers each LogRequest in a goroutine
-// of its own, with chunks that the session sends when no report is waiting. A request sends only as
-// many bytes as it has credit for, so that a slow reader cannot fill the stream on which reports
-// travel. With LogRequest.node_id it reads what another worker has left in the store.
-// A [StoreReader] answers such requests in a coordinator, for when no worker is left.
+// A LogRequest gets only as many bytes as it has credit for, so that a slow reader cannot fill the
+// stream on which reports travel. With LogRequest.node_id it reads what another worker has left in
+// the store. A [StoreReader] answers such requests in a coordinator, for when no worker is left.
 //
 // # Archiving
 //

@@ -46,9 +46,9 @@
 // (FIRST and LAST are its smallest and largest job). A pack is an 8-byte magic, the length of its index,
 // the index in frames as above, and the output. Packs are written atomically and never changed: small
 // ones are merged into a larger one and then deleted. So a crash leaves duplicates at worst, and an
-// [Archive] may read either copy. The Sender follows the index file, so the slots know nothing of it. The
-// file "sent" records how far each segment is uploaded; without it, everything is uploaded again.
-// Long-running attempts share one pack with the tail of their output, until they end.
+// [Archive] may read either copy. The file "sent" records how far each segment is uploaded; without it,
+// everything is uploaded again. Long-running attempts share one pack with the tail of their output, until
+// they end.
 //
 // # Durability
 //
@@ -62,9 +62,7 @@
 //
 // An attempt with output costs 32 bytes, in one sorted slice per job (up to
 // twice that while the slice grows). Attempts without output are kept as runs
-// of successive indexes: 16 bytes a run, whatever its length. One million
-// attempts that all wrote cost 32 MB, one million that wrote nothing a few
-// hundred bytes.
+// of successive indexes: 16 bytes a run, whatever its length.
 //
 // # Concurrency and blocking
 //

@@ -4,11 +4,6 @@
 // job runs programs beside the ranks of other nodes, and a restore gets blocks of checkpoints from
 // the caches of other workers, and a node copies an unpacked container image (PeerImageService).
 //
-//	s, err := peer.Listen(peer.Config{Identity: id, Bind: addr, FindRank: find, Cache: cache, Logger: log})
-//	s.SetRevoked(revoked, true)             // from the coordinator's Welcome
-//	call, err := s.Exec(ctx, node, start)   // or ExecLocal, for a node on this worker
-//	err = call.Relay(conn)                  // for `volley rsh` at the other end of conn
-//
 // # Who may call
 //
 // With certificates, both ends must be workers of the same cluster whose certificates are not revoked. No

@@ -9,10 +9,8 @@
 // # How
 //
 // No program runs between fork and exec, and there is no daemon. Whatever a child inherits from the forking thread is set up
-// once per slot. Each task then costs two mount namespace switches, two checks of temporary
-// directories, and three calls in the child to change its user: /bin/true takes 1.1 times as long. A
-// helper program would add 6 ms to every task. Creating namespaces in the clone would copy all mounts
-// for each task, and still need a helper for the mounting.
+// once per slot. A helper program would add 6 ms to every task. Creating namespaces in the clone would copy all mounts for
+// each task, and still need a helper for the mounting.
 //
 // # Layers
 //
@@ -50,15 +48,15 @@
 //
 // # Images
 //
-// A task with a runner.Container has the same layers, and another mount namespace: a layout, whose root
-// is an overlay. From the bottom that has the image, a skeleton in memory with mount points and the
-// worker's own passwd, group, hosts and resolv.conf, and an empty directory on the worker's disk for what
-// the task writes. In it are mounted /proc, /sys and /dev of the node, a private /tmp, /var/tmp and
-// /dev/shm, the paths that tasks use, and the job's mounts, all nosuid. Process ids and the network are the
-// node's. It takes Linux 5.12, for mount_setattr. For an image with files in /tmp, see imageBuilder.keepTemporary.
+// A task with a runner.Container has the same layers, and another mount namespace: a layout, whose root is an
+// overlay. From the bottom that has the image, a skeleton in memory with mount points and the worker's own passwd,
+// group, hosts and resolv.conf, and an empty directory on the worker's disk for what the task writes. In it are
+// mounted /proc, /sys and /dev of the node, a private /tmp, /var/tmp and /dev/shm, the paths that tasks use, and
+// the job's mounts, all nosuid. Process ids and the network are the node's. It takes Linux 5.12, for
+// mount_setattr.
 //
 // A layout takes some milliseconds to build, so a slot keeps a few for ten seconds, and uses one again while
-// that directory is empty. Then /bin/true takes 1.1 times as long as without an image. There are three ways in:
+// that directory is empty. There are three ways in:
 //
 //   - With the files layer, the slot's thread enters the layout for the fork. An id-mapped mount makes the
 //     image's files the task's (Linux 5.19); without one they stay root's, and the task cannot change them.
@@ -68,9 +66,6 @@
 //     there: this program again, which builds the layouts, forks and reaps. Tasks without an image stay
 //     outside, where sudo and the owners of files work. While tasks change nothing in a layout and have no
 //     limits, the worker borrows it, and its own children join the namespaces (on amd64): see helper.
-//
-// GPUs come from the node's CDI specification: see gpuDriver. [Sandbox.Images] and [ProbeImages] say why a
-// node can run no images.
 //
 // # Ranks
 //

@@ -3,13 +3,6 @@
 // Package saver decides when the checkpoint directory of a task is restored and saved. How it is
 // stored is the business of package checkpoint.
 //
-//	m, err := saver.Open(saver.Config{DataDir: dir, Store: store, …}) // one for each worker
-//	s := m.NewSaver(saver.Task{JobID: "17", Index: 3, Lease: 42, …})  // one for each attempt
-//	err = s.Restore(ctx)      // before the process starts
-//	s.BeforeStop(stop)        // if the worker has to stop it
-//	s.Stop()                  // when it has ended
-//	warning := s.Finish(end)  // the last checkpoint
-//
 // # When a checkpoint is made
 //
 // While the task runs, the goroutine of its [Saver] uploads the files that change. It commits a

@@ -2,10 +2,6 @@
 
 // Package spot watches for notices that this machine is about to be preempted or shut down.
 //
-//	err := spot.Watch(ctx, spot.Config{Cloud: "auto", File: path, Log: log}, func(n spot.Notice) {
-//		…
-//	})
-//
 // # Notices
 //
 // [Watch] calls its function for each new [Notice], again when its kind or time changes, and once more
@@ -28,19 +24,11 @@
 // The cloud is identified from the firmware ([Detect]), so that nothing is sent to 169.254.169.254
 // outside a cloud, where that address could be anyone's.
 //
-// # Machine details
-//
-// [Describe] queries the same services for the machine's zone and type, and whether it is a Spot
-// instance. They do not provide prices.
-//
 // # Time
 //
 // A notice is delivered within a second plus the source's response time; one from a file within half a
 // second. [Notice.At] is the announced wall time. [Notice.Deadline] is the same moment on the monotonic
 // clock, so that a clock step does not change the time left. A time in the past means now.
-//
-// Asking EC2 for its four documents every second costs less than two seconds of CPU an
-// hour, measured with both ends of the connection on one machine (BenchmarkEC2Poll).
 //
 // # Failure
 //

@@ -22,18 +22,13 @@
 // The files are copied once for each slot of the worker, not for each task. A Tree passes from task to
 // task by a rename. inotify reports what the last task has changed, under whatever name; for most tasks
 // that is one empty read. What a task has created or changed is moved to the task's own directory, and
-// what it has changed or removed is put back. Cost per task on ext4, with 200 files and a busy machine:
+// what it has changed or removed is put back.
 //
-//	mount and unmount an overlay   4.6 ms
-//	copy the files                 36 ms
-//	stat each file                 1.5 ms
-//	rename, and ask inotify        0.12 ms
-//
-// So a project of 200 files costs a task no more than a single file. An overlay also needs root or a user
-// namespace, which a thread of a Go process cannot enter. Without inotify (the user has too many watches)
-// each file is checked after each task. If the kernel has dropped events or a directory was replaced, the
-// tree is created again. Where a rename cannot refuse to replace its target (macOS), each task gets its
-// own copies.
+// So a project of 200 files costs a task no more than a single file. Mounting an overlay for each task is
+// far slower, and needs root or a user namespace, which a thread of a Go process cannot enter. Without
+// inotify (the user has too many watches) each file is checked after each task. If the kernel has dropped
+// events or a directory was replaced, the tree is created again. Where a rename cannot refuse to replace
+// its target (macOS), each task gets its own copies.
 //
 // Files share their blocks with the store where the file system can (XFS, Btrfs). Those above
 // 64 MiB are links into the store, to be read only; clients send none that large.

@@ -8,10 +8,8 @@
 //	  slot 0   --- spawn -->  <-- exit --  fork, exec, wait (package runner)
 //	  slot 1   --- spawn -->  <-- exit --
 //
-// The agent starts it ([Launch]) or connects to the one that an earlier agent has started ([Attach]),
-// through the unix socket in its directory (mode 0600). Only one agent is attached at a time. Each has a
-// generation, and spawns of an earlier generation that have not started are discarded. So the tasks that
-// Attach returns are all that run or will run. A [Keeper] launches another supervisor when one dies.
+// Only one agent is attached at a time. Each has a generation, and spawns of an earlier generation that
+// have not started are discarded. So the tasks that Attach returns are all that run or will run.
 //
 // # Why a connection for each slot
 //
@@ -32,11 +30,10 @@
 //
 // # What it costs
 //
-// Some 90 µs of CPU time for each task, and two more wake-ups: /bin/true takes 740 µs
-// and not 650 µs. No task is sent ahead to a slot that is busy, because the next one
-// gets the working directory of the one before, and its output begins where that ended.
-// So `volley run` and `volley dev` run their own tasks without a supervisor, and those
-// of other commands with one.
+// Each task takes two more wake-ups. No task is sent ahead to a slot that is busy,
+// because the next one gets the working directory of the one before, and its output
+// begins where that ended. So `volley run` and `volley dev` run their own tasks without
+// a supervisor, and those of other commands with one.
 //
 // # When the worker may have been declared lost
 //

@@ -2,14 +2,8 @@
 
 // Package progress follows a job to its end and shows its progress.
 //
-// [Follower.Follow] reads the job's watch stream. On a terminal it redraws a few lines in place
-// ([Live]); elsewhere it prints a line now and then ([Plain]): every tenth of the job or ten
-// seconds, whichever is later to say something new. In both, the first failure of each kind is
-// printed as it happens, with the end of its stderr: the reader of a long sweep wants the first
-// traceback, not the thousandth. [Summary] is what is left on the screen at the end. Its table
-// of failures has a row for each [LastLine] of the failed tasks that the caller adds to [LastLines].
-//
-// When nothing has run for two seconds, both print the coordinator's explanation.
+// The first failure of each kind is printed as it happens, with the end of its stderr: the reader of
+// a long sweep wants the first traceback, not the thousandth.
 //
 // Follow blocks until the job is terminal or its context ends, which does not stop the job. What it
 // shows beyond the counts (best point, failures, log lines) is fetched with a deadline of a second

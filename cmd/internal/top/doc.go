@@ -3,9 +3,6 @@
 // Package top is the terminal view of a cluster: nodes, their devices, and the
 // tasks that run, in the manner of nvitop and htop.
 //
-// [Run] draws until its user quits or its context ends; [Once] prints one table and returns. Both
-// get their data from a [Source], and have no connection of their own.
-//
 // # Time and order
 //
 // At most one query is in flight. The next starts an interval after the previous reply, so that a
@@ -15,11 +12,9 @@
 //
 // # Size
 //
-// The view is a Bubble Tea model: messages in, frames out, no terminal in the tests. Totals, order
-// and filter are computed once per reply or key press; a frame looks only at the rows that are on
-// it, so that it costs the same for ten nodes and for a thousand with eight devices each. A query
-// of that cluster costs the leading coordinator 20 ms of CPU time (go test ./coordinator/api -bench
-// Refresh).
+// Totals, order and filter are computed once per reply or key press; a frame looks only at the rows
+// that are on it, so that it costs the same for ten nodes and for a thousand with eight devices
+// each.
 //
 // Rows are identified by their node or device, not by position: the cursor stays on its device
 // while others are sorted around it.

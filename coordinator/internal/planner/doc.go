@@ -12,8 +12,7 @@
 //
 // # Maps
 //
-// A map with Map.data is planned by record. recordMatcher compares its records with those of earlier
-// jobs, taskFormer forms its tasks from theirs and from what is left, and rowCarrier makes it refer to
-// their rows, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan
-// of a preview is kept for the submit that follows, unless something that it depends on has changed.
+// A map with Map.data is planned by record. It refers to the rows that it reuses, so that these outlive
+// the earlier jobs. Comparing many records takes seconds, so the plan of a preview is kept for the
+// submit that follows, unless something that it depends on has changed.
 package planner

@@ -4,23 +4,13 @@
 // and how evenly they are served. The state and the scheduler are the real ones. There is no journal,
 // no network and no fault; package sim has those. The same options give the same run.
 //
-// Options.Observe sees every submit, start, end and preemption, with the state at that moment.
-//
 // # Workload
 //
 // 16 nodes have 32 CPUs, and 4 more have 8 GPUs. Users submit the four kinds of JobKind, four of five
 // by day, with as much work as the cluster could do in 95 % of the time. It begins empty at midnight.
 //
-// The fair order was designed with a model whose description leaves sizes and durations open. They were
-// chosen here so that the first-come order has the figures that it had there, before any other order was
-// run. With 100 users, 5 days and the mean of seeds 1 to 3:
-//
-//	        waits         small   Jain   CPUs, GPUs used
-//	model   3.1 h, 8.9 h  14.6 h  0.537  86.3, 88.2 %
-//	here    2.8 h, 7.9 h  15.2 h  0.526  84.7, 88.1 %
-//
-// Other seeds move what is used by several points, since it depends on how much comes on the last day.
-// So orders are to be compared on the same seeds.
+// Seeds move what is used by several points, since it depends on how much comes on the last day. So
+// orders are to be compared on the same seeds.
 //
 // # Figures
 //
@@ -28,9 +18,7 @@
 //
 //   - A wait is a time in which a user has work and nothing running. Each user has the mean of their
 //     waits, and the figures are the median and the 95th percentile of the users. A job that starts at once
-//     does not count, except in the figures "with zeros": the model's description allows both readings.
-//     The first is the one that was matched with the model. The second is what a cluster would show, where every start
-//     takes some milliseconds.
+//     does not count, except in the figures "with zeros", which are what a cluster would show.
 //   - Small is the 95th percentile of the time from the submit of a small job to its first start. A user's
 //     jobs go by age, so it is mostly the time behind their own sweeps; "first" leaves those jobs out.
 //   - Whole node is the longest that such a job was its user's oldest waiting one, and started nothing.
@@ -41,15 +29,8 @@
 //
 // # The median wait
 //
-// The model's fair order had a median wait of 70 s, which this one reaches only with zeros or with reclaim. The workload
-// here is harder in that respect: the model's own rule (scheduler.Options.NoDrains) misses 70 s in both readings.
-//
-// About half of the users have only waits of seconds for CPUs and a few for a GPU. The median lies at the edge of
-// that half, and moves by 20 s with any change. Two kinds of wait make it: a whole node takes about 15 minutes to
-// empty, and when all 32 GPUs are busy, one comes free only about every six minutes. The small jobs that wait for it
-// are at the head of the line already. To shorten either by much, room would have to stay idle or tasks be preempted.
-// Idle room does not pay: the last free GPU, kept for short jobs while those come, gives 80 s and 88.1 % of the GPUs used.
-//
-// Other ways to count a wait (CPUs and GPUs together, or weighted by length) do not give the model's first-come
-// figures for 2 and 10 users either, which are far above those here.
+// About half of the users have only waits of seconds for CPUs and a few for a GPU. The median lies at the edge of that
+// half, and moves by 20 s with any change. Two kinds of wait make it: a whole node takes about 15 minutes to empty, and
+// when all 32 GPUs are busy, one comes free only about every six minutes. The small jobs that wait for it are at the head
+// of the line already. To shorten either by much, room would have to stay idle or tasks be preempted.
 package sharesim

@@ -24,13 +24,12 @@
 //
 // # What a member publishes
 //
-// Meta rarely changes: role, addresses, pool, zone, devices, version. It
-// travels with the membership itself and takes at most 512 bytes. Hint changes
-// often: leadership, load, free devices. It takes at most 256 bytes, the last
-// one wins, and it is rate-limited. Two things are sent at once: a change of
-// leadership, and, once per rate-limit interval, the marks of a checkpoint that
-// a worker begins to restore. Meta and Hint are versioned; a member with an
-// unknown version is listed with that version and no content.
+// Meta travels with the membership itself and takes at most 512 bytes. Hint
+// takes at most 256 bytes, the last one wins, and it is rate-limited. Two
+// things are sent at once: a change of leadership, and, once per rate-limit
+// interval, the marks of a checkpoint that a worker begins to restore. Meta and
+// Hint are versioned; a member with an unknown version is listed with that
+// version and no content.
 //
 // # Time and order
 //

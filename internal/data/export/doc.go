@@ -30,15 +30,14 @@
 //
 // # Two passes
 //
-// The columns and their types are known only when the last row has been seen:
-// a parameter may exist in the last point alone. Guessing them from the first
-// rows would drop values or fail in the middle of a file. Asking the
-// coordinator twice would see two different states of a running job. So the
-// rows are read once into a schema and a spool (in memory up to 8 MiB, then in a
-// temporary file that is removed). A layout made from the schema arranges them
-// for the encoder of the format. Memory grows with the different keys and not with
-// the rows, except in a table, which is cut at [MaxTableRows], and in a workbook,
-// whose compressed bytes are held until its end.
+// The columns and their types are known only when the last row has been seen: a
+// parameter may exist in the last point alone. Guessing them from the first rows
+// would drop values or fail in the middle of a file. Asking the coordinator twice
+// would see two different states of a running job. So the rows are read once into
+// a schema and a spool (in memory up to 8 MiB, then in a temporary file that is
+// removed). Memory grows with the different keys and not with the rows, except in
+// a table, which is cut at [MaxTableRows], and in a workbook, whose compressed
+// bytes are held until its end.
 //
 // Write blocks until all is written. What was written before an error is
 // incomplete; callers that write to a file write to a temporary one.

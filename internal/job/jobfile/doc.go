@@ -3,25 +3,10 @@
 // Package jobfile reads the strict YAML job file and makes a [volleyv1.JobSpec]
 // of it: one form for one task and for 10^8.
 //
-// [Load] first checks everything that does not depend on other files (keys,
-// types, ranges, the parameter space, the placeholders of a sweep). Then it
-// resolves the image, which may ask a registry, and reads the inputs that the
-// job names, the table of a `sampler: file`, the data set of a map, and what
-// the programs need (package project). It reads each file once, and blocks
+// [Load] may ask a registry for an image. It reads each file once, and blocks
 // until it is done or its context ends. It writes only a cache of the digests
 // of large files, environments and images, in the user's cache directory, and
 // for a map a temporary file that lasts until Loaded.Data is closed.
-//
-// With Options.Register it also makes a job definition, and [LoadDefinition]
-// makes a job of one without reading any file.
-//
-// Structure. The text becomes a tree of nodes (yaml.go). A decoder fills the
-// spec from the tables of keys (keys.go and a file for each mapping);
-// specChecker and templateChecker check what spans several keys. Then a loader
-// has an imageLoader complete the container, and fills an inputSet, with the
-// help of layoutFinder, commandInputs, programInputs and watcher, and a digester
-// hashes the inputs. Last, a pathNamer collects the paths that the job names, and a
-// pathWatcher records their state in JobSpec.provenance.
 //
 // Errors. Load returns an [*Error]: a list of [Diagnostic], in the order of the
 // file, each with file, line, column, the source line with a caret, the path of

@@ -29,15 +29,9 @@
 // there, or not at all. With only some of its files, a program that lists it
 // would succeed with a wrong result.
 //
-// Python's module search is implemented once, in pyprogram.go: a package before
-// a source file, and first the program's directory, after resolving a link.
-// Other tools ask the interpreter (modulefinder, PyInstaller), which needs the
-// tasks' environment, or look only at import statements (grimp, pipreqs), which
-// misses the search path.
-//
-// The Finder scans commands and starts a scanner for each language (pyProgram,
-// shellScanner, sourceScanner). They look up paths in a tree, and record what
-// they see in an [AccessLog], which decides at the end what is an input.
+// Python's module search is implemented here. Other tools ask the interpreter
+// (modulefinder, PyInstaller), which needs the tasks' environment, or look only
+// at import statements (grimp, pipreqs), which misses the search path.
 //
 // A Finder is not safe for concurrent use. It blocks on the disk, and caches
 // what it has read.

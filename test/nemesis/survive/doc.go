@@ -3,9 +3,6 @@
 // Package survive holds a test in which tasks lose their machines, their workers, the
 // coordinator and the store again and again, and have to go on where they were.
 //
-//	go test ./test/nemesis/survive                               a short life, in `make test`
-//	make nemesis-checkpoints NEMESIS='-notices 1000 -points 2000 -away 10m'
-//
 // A coordinator and its workers run in machines of package netns, each worker with a way of
 // its own to a real S3 server. On that way sits a proxy in this program, which loses, delays,
 // cuts and refuses, and which knows what a request is for: so a process can be killed just
@@ -15,7 +12,7 @@
 // The tasks train nothing, and keep files that belong together. They note in files that Volley
 // knows nothing of what they have found at their start, each step, and each checkpoint that was
 // acknowledged to them. From that, and from what lies in the store in the end, the test judges.
-// docs/performance.md has the latest results.
+// docs/testing.md says how to run it.
 //
 // # What must hold
 //
@@ -31,7 +28,7 @@
 //   - At the end, every checkpoint in the store is complete, and the last one of a finished task
 //     is its final state.
 //
-// The proxy fails two of a hundred requests. -workers is the number of machines. -guard 90s
-// builds a volley that deletes unused blocks after 90 s instead of a day, so that garbage
-// collection has work; it is for long runs only.
+// The proxy fails two of a hundred requests. -guard 90s builds a volley that deletes unused
+// blocks after 90 s instead of a day, so that garbage collection has work; it is for long
+// runs only.
 package survive
