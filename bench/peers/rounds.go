@@ -62,6 +62,7 @@ func compete(ctx context.Context, dir string, p paths, o options, only *regexp.R
 		return nil, errors.New("nobody is there to compete")
 	}
 	var longest time.Duration
+rounds:
 	for round := range o.rounds {
 		// A round that may not end in time would compare halves.
 		if left := o.limit - time.Since(begin); round > 0 && longest > left {
@@ -72,6 +73,10 @@ func compete(ctx context.Context, dir string, p paths, o options, only *regexp.R
 		var turns []Turn
 		for _, i := range order(len(active), round, o.rounds) {
 			if time.Since(begin) > o.limit {
+				if round > 0 {
+					fmt.Printf("round %d is left out: it did not end within the limit\n", round+1)
+					break rounds
+				}
 				return nil, fmt.Errorf("the first round did not end within %v; raise -limit", o.limit)
 			}
 			t, err := takeTurn(ctx, dir, p, slots, active[i], round)
