@@ -9,6 +9,8 @@ import (
 	"math/bits"
 	"slices"
 	"strconv"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 const (
@@ -114,7 +116,7 @@ func (x *keyIndex) setValue(k int, value []byte) {
 	x.quoted &^= 1 << k
 	switch value[0] {
 	case '"':
-		value = unquote(value)
+		value = jsonscan.Unquote(value)
 		x.quoted |= 1 << k
 	case 'n':
 		value = nil // an empty cell comes back as null

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 var errNoObject = errors.New("is not a JSON object")
@@ -38,33 +40,31 @@ func (o *object) parse(line []byte) error {
 	if !utf8.Valid(line) {
 		line = bytes.ToValidUTF8(line, []byte("\uFFFD"))
 	}
-	if !json.Valid(line) {
-		if o.buf = appendWithoutNaN(o.buf[:0], line); !json.Valid(o.buf) {
-			return errNoObject
-		}
-		line, o.sawNonFinite = o.buf, true
+	ok, hasNonFinite := o.split(line)
+	if !ok {
+		return errNoObject
 	}
-	if bytes.IndexByte(line, '\r') >= 0 { // in valid JSON it is only space, but some readers end a line there
-		line = bytes.ReplaceAll(line, []byte("\r"), nil)
+	if hasNonFinite {
+		o.buf, o.sawNonFinite = jsonscan.AppendFinite(o.buf[:0], line), true
+		o.split(o.buf)
 	}
-	o.split(line)
+	if bytes.IndexByte(o.text, '\r') >= 0 { // in valid JSON it is only space, but some readers end a line there
+		o.split(bytes.ReplaceAll(o.text, []byte("\r"), nil))
+	}
 	return nil
 }
 
-// split finds the members of a valid object.
-func (o *object) split(text []byte) {
+// split finds the members of an object, and reports whether it is one.
+func (o *object) split(text []byte) (ok, hasNonFinite bool) {
 	o.text, o.members = text, o.members[:0]
-	for at := 0; ; {
-		quote := bytes.IndexByte(text[at:], '"')
-		if quote < 0 {
-			return
-		}
-		start := at + quote
-		keyEnd := stringEnd(text, start)
-		from := keyEnd + bytes.IndexByte(text[keyEnd:], ':') + 1
-		at = valueEnd(text, from)
-		o.members = append(o.members, member{unquote(text[start:keyEnd]), bytes.TrimSpace(text[from:at]), start, at})
-	}
+	s, end := jsonscan.Scanner{Text: text}, 0
+	ok = s.WholeObject(func(key, value []byte) {
+		start := end + bytes.IndexByte(text[end:], '"')
+		s.Peek() // the space after a value stays with it
+		end = s.At
+		o.members = append(o.members, member{jsonscan.Unquote(key), value, start, end})
+	})
+	return ok, s.NonFinite > 0
 }
 
 // find returns the last member with a key; nil: there is none.
@@ -99,7 +99,7 @@ func (o *object) errorMessage() string {
 	case m == nil:
 		return ""
 	case m.value[0] == '"':
-		return string(unquote(m.value))
+		return string(jsonscan.Unquote(m.value))
 	case m.value[0] != '{':
 		return ""
 	}
@@ -111,66 +111,4 @@ func (o *object) errorMessage() string {
 		return e.Message
 	}
 	return e.Type + ": " + e.Message
-}
-
-// stringEnd returns the position after the string that begins at start, or the end of the text.
-func stringEnd(text []byte, start int) int {
-	for i := start + 1; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
-		}
-	}
-	return len(text)
-}
-
-// valueEnd returns the position of the comma or brace after the value that begins at from.
-func valueEnd(text []byte, from int) int {
-	depth := 0
-	for i := from; i < len(text); i++ {
-		switch text[i] {
-		case '"':
-			i = stringEnd(text, i) - 1
-		case '{', '[':
-			depth++
-		case '}', ']':
-			if depth--; depth < 0 {
-				return i
-			}
-		case ',':
-			if depth == 0 {
-				return i
-			}
-		}
-	}
-	return len(text)
-}
-
-// unquote returns the text of a valid JSON string.
-func unquote(quoted []byte) []byte {
-	var s string
-	if bytes.IndexByte(quoted, '\\') < 0 || json.Unmarshal(quoted, &s) != nil {
-		return quoted[1 : len(quoted)-1]
-	}
-	return []byte(s)
-}
-
-// appendWithoutNaN appends a line with null for the numbers that JSON does not have.
-func appendWithoutNaN(dst, line []byte) []byte {
-	for len(line) > 0 {
-		n := 1
-		if line[0] == '"' {
-			n = stringEnd(line, 0)
-		}
-		part := line[:n]
-		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
-			if len(line) >= len(word) && string(line[:len(word)]) == word {
-				n, part = len(word), []byte("null")
-			}
-		}
-		dst, line = append(dst, part...), line[n:]
-	}
-	return dst
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 const (
@@ -114,7 +116,7 @@ func (f *renamedFinder) hashValue(m *member) (hash uint64, ok bool) {
 		return 0, false
 	}
 	if value[0] == '"' {
-		value = unquote(value)
+		value = jsonscan.Unquote(value)
 	}
 	if f.files {
 		value = value[bytes.LastIndexByte(value, '/')+1:]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -18,7 +19,7 @@ func TestErrorColumnIsPassedOn(t *testing.T) {
 	for _, line := range []string{`{"error":"é"}`, `{"error": "\u00e9"}`, `{"error":"its own"}`} {
 		s.awaitRecord(nil)
 		var a answer
-		a.parseRow(&scanner{text: []byte(line)})
+		a.parseRow(&scanner{jsonscan.Scanner{Text: []byte(line)}})
 		s.serveRow(&a)
 	}
 	s.Finish()

@@ -179,7 +179,7 @@ func (p *Pipes) readRows() {
 		return n, line, err
 	})
 	for lines.Scan() {
-		if scan.reset(lines.Bytes()); len(bytes.TrimSpace(scan.text)) == 0 {
+		if scan.reset(lines.Bytes()); len(bytes.TrimSpace(scan.Text)) == 0 {
 			continue
 		}
 		var a answer

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -122,7 +123,7 @@ func TestOnlyLineOfATask(t *testing.T) {
 		s.Begin(NewQueue(f, []sharding.Run{{Count: 1}}, 0, false))
 		s.awaitRecord(nil)
 		var a answer
-		a.parseRow(&scanner{text: []byte(tt.line)})
+		a.parseRow(&scanner{jsonscan.Scanner{Text: []byte(tt.line)}})
 		if s.serveRow(&a); s.Status().InDoubt != tt.inDoubt || (len(f.flushed) == 0) != tt.inDoubt {
 			t.Errorf("%+v: status %+v, rows %q", tt, s.Status(), f.flushed)
 		}
@@ -162,7 +163,7 @@ func TestLinesStayInStep(t *testing.T) {
 				t.Errorf("%s: the task would end before the last line", tt.name)
 			}
 			var a answer
-			a.parseRow(&scanner{text: []byte(line)})
+			a.parseRow(&scanner{jsonscan.Scanner{Text: []byte(line)}})
 			s.serveRow(&a)
 		}
 		s.End()

@@ -3,6 +3,7 @@
 package warm
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -27,13 +28,13 @@ type answer struct {
 // parseRow reads an object or null. A row whose "error" is an object, or a string that is not empty, says
 // that its record failed.
 func (a *answer) parseRow(s *scanner) bool {
-	if s.peek() != '{' {
-		return s.skipWord("null") || s.fail("a row, which is an object or null,")
+	if s.Peek() != '{' {
+		return bytes.HasPrefix(s.Text[s.At:], []byte("null")) && s.Literal("null") || s.Fail("a row, which is an object or null,")
 	}
-	start := s.at
+	start := s.At
 	row, e, ok := s.row()
-	if ok && len(s.nonFinite) > 0 {
-		a.nonFinite = new(nonFiniteKey(s.text[start:s.at]))
+	if ok && s.NonFinite > 0 {
+		a.nonFinite = new(nonFiniteKey(s.Text[start:s.At]))
 	}
 	if a.row = row; len(e) > 0 && (e[0] == '{' || e[0] == '"' && len(e) > 2) {
 		a.failure = e
@@ -41,14 +42,14 @@ func (a *answer) parseRow(s *scanner) bool {
 	return ok
 }
 
-// nonFiniteKey returns the first key of a row whose value has one of nonFiniteWords.
+// nonFiniteKey returns the first key of a row whose value has NaN or an infinite number.
 func nonFiniteKey(row []byte) (name string) {
 	var s scanner
 	s.eachMember(row, func(key, _ []byte) bool {
-		if len(s.nonFinite) > 0 {
+		if s.NonFinite > 0 {
 			name = text.Clip(string(key), 60)
 		}
-		return len(s.nonFinite) == 0
+		return s.NonFinite == 0
 	})
 	return name
 }
@@ -85,7 +86,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	s := &r.scan
 	s.reset(line)
 	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
-	if !s.consume('{') {
+	if !s.Consume('{') {
 		return false, nil
 	}
 	for {
@@ -100,8 +101,8 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 			r.first, ok = s.wholeNumber(`the number that came as "first"`)
 		case ok && string(key) == "next":
 			const want = `the number of records for "next", 1 or more,`
-			if s.peek() == '0' {
-				ok = s.fail(want)
+			if s.Peek() == '0' {
+				ok = s.Fail(want)
 			} else {
 				r.next, ok = s.wholeNumber(want)
 			}
@@ -111,9 +112,9 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 			return true, fmt.Errorf(`unknown key %q beside %s`, text.Clip(string(key), 60), protocolKeys)
 		}
 		ours = true
-		if !ok || !s.consume(',') {
-			_ = ok && (s.consume('}') || s.fail("',' or '}'")) && s.atEnd()
-			if s.want == "" && r.hasRows != r.hasFirst {
+		if !ok || !s.Consume(',') {
+			_ = ok && (s.Consume('}') || s.Fail("',' or '}'")) && s.atEnd()
+			if s.Want == "" && r.hasRows != r.hasFirst {
 				return true, errors.New(`"first" and "rows" belong on one line: {"first": 17, "rows": [row, …]}`)
 			}
 			return true, s.err()
@@ -123,33 +124,33 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 
 func (r *request) parseRows() bool {
 	s := &r.scan
-	if !s.consume('[') {
-		return s.fail(`a list for "rows", like [row, …],`)
+	if !s.Consume('[') {
+		return s.Fail(`a list for "rows", like [row, …],`)
 	}
-	if s.consume(']') {
+	if s.Consume(']') {
 		return true
 	}
 	for {
 		if r.rows = append(r.rows, answer{}); !r.rows[len(r.rows)-1].parseRow(s) {
 			return false
 		}
-		if !s.consume(',') {
-			return s.consume(']') || s.fail("',' or ']'")
+		if !s.Consume(',') {
+			return s.Consume(']') || s.Fail("',' or ']'")
 		}
 	}
 }
 
 func (r *request) parseAnswers() bool {
 	s := &r.scan
-	if !s.consume('[') {
-		return s.fail(`a list for "done", like [[id, row], …],`)
+	if !s.Consume('[') {
+		return s.Fail(`a list for "done", like [[id, row], …],`)
 	}
-	if s.consume(']') {
+	if s.Consume(']') {
 		return true
 	}
 	for r.parseAnswer() {
-		if !s.consume(',') {
-			return s.consume(']') || s.fail("',' or ']'")
+		if !s.Consume(',') {
+			return s.Consume(']') || s.Fail("',' or ']'")
 		}
 	}
 	return false
@@ -157,22 +158,22 @@ func (r *request) parseAnswers() bool {
 
 func (r *request) parseAnswer() bool {
 	s := &r.scan
-	if !s.consume('[') {
-		return s.fail("[id, row] or [id, null, error]")
+	if !s.Consume('[') {
+		return s.Fail("[id, row] or [id, null, error]")
 	}
 	var a answer
 	var ok bool
 	if a.id, ok = s.wholeNumber("the id of a record"); !ok {
 		return false
 	}
-	if !s.consume(',') {
-		return s.fail("',' and a row")
+	if !s.Consume(',') {
+		return s.Fail("',' and a row")
 	}
 	if !a.parseRow(s) {
 		return false
 	}
-	if s.consume(',') {
-		failure, ok := s.value(0)
+	if s.Consume(',') {
+		failure, ok := s.Value(maxDepth)
 		if !ok {
 			return false
 		}
@@ -181,7 +182,7 @@ func (r *request) parseAnswer() bool {
 		}
 	}
 	r.answers = append(r.answers, a)
-	return s.consume(']') || s.fail("']'")
+	return s.Consume(']') || s.Fail("']'")
 }
 
 // checkOtherLine says what is wrong with a line that nobody has accepted. It returns nil for one that only
@@ -189,17 +190,17 @@ func (r *request) parseAnswer() bool {
 func checkOtherLine(line []byte) error {
 	var s scanner
 	s.reset(line)
-	if !s.consume('{') {
-		s.fail("a JSON object")
+	if !s.Consume('{') {
+		s.Fail("a JSON object")
 		return s.err()
 	}
-	if s.consume('}') {
+	if s.Consume('}') {
 		return errors.New("an empty object; want " + protocolKeys)
 	}
-	for more := true; more; more = s.consume(',') {
+	for more := true; more; more = s.Consume(',') {
 		key, ok := s.key()
 		if ok {
-			_, ok = s.value(0)
+			_, ok = s.Value(maxDepth)
 		}
 		switch name := string(key); {
 		case !ok:
@@ -210,6 +211,6 @@ func checkOtherLine(line []byte) error {
 			return fmt.Errorf(`unknown key %q; want %s`, text.Clip(name, 60), protocolKeys)
 		}
 	}
-	_ = (s.consume('}') || s.fail("',' or '}'")) && s.atEnd()
+	_ = (s.Consume('}') || s.Fail("',' or '}'")) && s.atEnd()
 	return s.err()
 }

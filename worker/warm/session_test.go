@@ -405,14 +405,14 @@ func FuzzRow(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
 		var s scanner
-		if s.reset(line); s.peek() != '{' {
+		if s.reset(line); s.Peek() != '{' {
 			return
 		}
 		row, _, ok := s.row()
 		switch ok = ok && s.atEnd(); {
 		case ok && !json.Valid(row):
 			t.Errorf("%q is passed on as %q", line, row)
-		case !ok && json.Valid(line) && s.want != "UTF-8" && s.want != "less nesting":
+		case !ok && json.Valid(line) && s.Want != "UTF-8" && s.Want != "less nesting":
 			t.Errorf("%q is refused: %v", line, s.err())
 		}
 	})

@@ -7,93 +7,37 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+	"unsafe"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // Member is a key of a JSON object and its value, both as they are written, with their quotes.
 type Member struct{ Key, Value string }
 
-// AppendMembers appends the members of a JSON object; false if it is another document. It allocates nothing,
-// and is many times as fast as package json, since it finds where values end and does not validate them.
+// AppendMembers appends the members of a JSON object, which are parts of its text; false if it is another document.
+// It does not check the values.
 func AppendMembers(dst []Member, object string) (_ []Member, ok bool) {
-	rest, ok := strings.CutPrefix(skipSpace(object), "{")
-	if rest = skipSpace(rest); !ok || rest == "" {
-		return dst, false
-	}
-	for more := rest[0] != '}'; more; rest, more = strings.CutPrefix(rest, ",") {
-		var m Member
-		if m.Key, rest = cutValue(rest); rest == "" || rest[0] != ':' || !strings.HasPrefix(m.Key, `"`) {
-			return dst, false
-		}
-		if m.Value, rest = cutValue(rest[1:]); m.Value == "" || rest == "" {
-			return dst, false
-		}
-		dst = append(dst, m)
-	}
-	return dst, rest[0] == '}' && skipSpace(rest[1:]) == ""
+	s := scannerOf(object)
+	ok = s.WholeObject(func(key, value []byte) { dst = append(dst, Member{asString(key), asString(value)}) })
+	return dst, ok
 }
 
 // AppendElements appends the elements of a JSON list as they are written, as AppendMembers does for an object.
 // If the list is damaged, they are those before the damage.
 func AppendElements(dst []string, list string) []string {
-	rest, more := strings.CutPrefix(skipSpace(list), "[")
-	for ; more; rest, more = strings.CutPrefix(rest, ",") {
-		var element string
-		if element, rest = cutValue(rest); element == "" {
-			break
-		}
-		dst = append(dst, element)
-	}
+	s := scannerOf(list)
+	s.List(jsonscan.MaxDepth, func(element []byte) { dst = append(dst, asString(element)) })
 	return dst
 }
 
-func skipSpace(s string) string {
-	for len(s) > 0 && s[0] <= ' ' {
-		s = s[1:]
-	}
-	return s
+// scannerOf does not copy the text: a scanner never writes to it.
+func scannerOf(text string) jsonscan.Scanner {
+	return jsonscan.Scanner{Text: unsafe.Slice(unsafe.StringData(text), len(text)), Lenient: true}
 }
 
-// cutValue returns the first JSON value of s and what follows it, without spaces around the value.
-func cutValue(s string) (value, rest string) {
-	s = skipSpace(s)
-	depth := 0
-	for i := 0; i < len(s); i++ {
-		for depth > 0 && i+1 < len(s) && s[i] > '"' && s[i] < '[' { // numbers and commas, of which long lists consist
-			i++
-		}
-		switch c := s[i]; {
-		case c == '"':
-			if i = closingQuote(s, i); depth == 0 && i < len(s) {
-				return s[:i+1], skipSpace(s[i+1:])
-			}
-		case c == '{' || c == '[':
-			depth++
-		case depth > 0 && (c == '}' || c == ']'):
-			depth--
-		case depth == 0 && (c == ',' || c == ':' || c == '}' || c == ']' || c <= ' '):
-			return s[:i], skipSpace(s[i:])
-		}
-	}
-	return s, ""
-}
-
-// closingQuote returns the end of the string that begins at s[open], or len(s).
-func closingQuote(s string, open int) int {
-	for i := open; ; {
-		n := strings.IndexByte(s[i+1:], '"')
-		if n < 0 {
-			return len(s)
-		}
-		i += 1 + n
-		backslashes := 0
-		for s[i-1-backslashes] == '\\' {
-			backslashes++
-		}
-		if backslashes%2 == 0 {
-			return i
-		}
-	}
-}
+// asString is only for parts of the text of scannerOf.
+func asString(part []byte) string { return unsafe.String(unsafe.SliceData(part), len(part)) }
 
 // Unquote returns what a JSON string says, and any other value as it is written.
 func Unquote(value string) string {

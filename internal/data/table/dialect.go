@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // Dialect is how a file is written: all that was detected, or read from its head.
@@ -107,9 +109,9 @@ func (d Dialect) Fields(dst []Field, record []byte) ([]Field, error) {
 		})
 		return dst, err
 	}
-	s := jsonScanner{text: record}
-	if !s.record(func(key, value []byte) { dst = appendMember(dst, key, value) }) {
-		return dst, errors.New(s.fault())
+	s := jsonscan.Scanner{Text: record}
+	if !s.WholeObject(func(key, value []byte) { dst = appendMember(dst, key, value) }) {
+		return dst, errors.New(objectFault(&s))
 	}
 	return dst, nil
 }

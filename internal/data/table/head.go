@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // readHead completes the dialect of t, whose input has the first bytes of the
@@ -152,14 +154,14 @@ func readJSONHead(t *textReader) error {
 // isColumnsOfPandas recognizes {"a": {"0": …}, "b": {"0": …}} as a whole file,
 // or the beginning of it.
 func isColumnsOfPandas(head []byte) bool {
-	s := jsonScanner{text: head}
-	if !s.accept('{') || !s.str() || !s.literal(`:{"0":`) {
+	s := jsonscan.Scanner{Text: head}
+	if !s.Literal("{") || !s.Quoted() || !s.Literal(`:{"0":`) {
 		return false
 	}
 	all := true
-	s.at = 0
-	whole := s.record(func(_, value []byte) { all = all && bytes.HasPrefix(value, []byte(`{"0":`)) })
-	return all && (whole || s.at == len(head))
+	s.At = 0
+	whole := s.WholeObject(func(_, value []byte) { all = all && bytes.HasPrefix(value, []byte(`{"0":`)) })
+	return all && (whole || s.At == len(head))
 }
 
 // readHeader reads a table's sep= line and header, and finds its delimiter

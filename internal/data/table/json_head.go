@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // checkFirstObject looks at a JSON file that begins with an object at unread()[at]. It may be a whole table
@@ -25,20 +27,20 @@ func checkFirstObject(t *textReader, at int, named Format) error {
 			fields = appendMember(fields, key, value)
 		}
 	}
-	if line := (jsonScanner{text: t.in.unread()[at:end]}); line.record(collect) {
+	if line := (jsonscan.Scanner{Text: t.in.unread()[at:end]}); line.WholeObject(collect) {
 		if isOnlyLine && named == JSON && isWholeTable(fields) {
 			t.warn("", "this looks like a whole table in one object, but is read as one record", listHint(fields)+"; if it is one record, write `format: jsonl`")
 		}
 		return nil
 	}
 	fields = nil
-	all := jsonScanner{text: t.in.unread()[at:]}
-	isObject := all.object(0, collect)
-	goesOn := all.at == len(all.text) && t.in.err == nil // beyond the buffer
+	all := jsonscan.Scanner{Text: t.in.unread()[at:]}
+	isObject := all.Object(jsonscan.MaxDepth, collect)
+	goesOn := all.At == len(all.Text) && t.in.err == nil // beyond the buffer
 	switch {
 	case isOnlyLine || !isObject && !goesOn:
 		return nil // it is damaged
-	case isObject && !all.atEnd() && all.peek() == '{':
+	case isObject && !all.AtEnd() && all.Peek() == '{':
 		return t.errorAfter(nil, "the objects of this file have several lines each", "write one object in each line, as `jq -c .` does, or a list of objects")
 	}
 	return t.errorAfter(nil, "this is one JSON object of several lines, where a list of objects is needed", listHint(fields))

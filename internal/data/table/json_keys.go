@@ -5,6 +5,8 @@ package table
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // keySet collects the keys of JSON records, and checks those of each. Most
@@ -32,14 +34,14 @@ func (k *keySet) end() error {
 		k.seen = map[string]*uint64{}
 	}
 	k.round++
-	s := jsonScanner{text: k.now}
-	for n := 1; !s.atEnd(); n++ {
+	s := jsonscan.Scanner{Text: k.now}
+	for n := 1; !s.AtEnd(); n++ {
 		if n > MaxColumns {
 			return fmt.Errorf("an object with more than %d keys", MaxColumns)
 		}
-		from := s.at
-		s.str()
-		key := unquote(k.now[from:s.at])
+		from := s.At
+		s.Quoted()
+		key := jsonscan.Unquote(k.now[from:s.At])
 		switch round := k.seen[string(key)]; {
 		case round == nil:
 			name := string(key)

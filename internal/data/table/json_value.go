@@ -3,32 +3,39 @@
 package table
 
 import (
-	"bytes"
-	"encoding/json"
+	"fmt"
 	"slices"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
-// unquote returns the text of a valid JSON string.
-func unquote(quoted []byte) []byte {
-	if bytes.IndexByte(quoted, '\\') >= 0 {
-		var text string // it is allocated, so not outside of this block
-		if json.Unmarshal(quoted, &text) == nil {
-			return []byte(text)
-		}
+// objectFault says why WholeObject has failed.
+func objectFault(s *jsonscan.Scanner) string {
+	if whole := (jsonscan.Scanner{Text: s.Text}); !whole.AtEnd() && whole.Peek() != '{' {
+		return "not a JSON object"
 	}
-	return quoted[1 : len(quoted)-1 : len(quoted)-1]
+	return fmt.Sprintf("invalid JSON in column %d: %s", utf8.RuneCount(s.Text[:s.At])+1, describeUnexpected(s))
+}
+
+func describeUnexpected(s *jsonscan.Scanner) string {
+	if s.At == len(s.Text) {
+		return "the object is not closed"
+	}
+	c, _ := utf8.DecodeRune(s.Text[s.At:])
+	return fmt.Sprintf("unexpected %q", c)
 }
 
 // appendMember appends the field for a valid key and value as written.
 func appendMember(dst []Field, key, value []byte) []Field {
 	dst = slices.Grow(dst, 1)[:len(dst)+1]
 	f := &dst[len(dst)-1] // it may have the name from the record before
-	if name := unquote(key); f.Name != string(name) {
+	if name := jsonscan.Unquote(key); f.Name != string(name) {
 		f.Name = string(name)
 	}
 	switch value[0] {
 	case '"':
-		f.Kind, f.Value = Text, unquote(value)
+		f.Kind, f.Value = Text, jsonscan.Unquote(value)
 	case 't', 'f':
 		f.Kind, f.Value = Bool, value
 	case 'n':
@@ -44,18 +51,18 @@ func appendMember(dst []Field, key, value []byte) []Field {
 // appendCompact appends a valid text without white space. With strict, NaN and
 // Infinity become strings.
 func appendCompact(dst, text []byte, strict bool) []byte {
-	s := jsonScanner{text: text}
-	for !s.atEnd() {
-		from, c := s.at, s.peek()
+	s := jsonscan.Scanner{Text: text}
+	for !s.AtEnd() {
+		from, c := s.At, s.Peek()
 		switch {
 		case c == '"':
-			s.str()
-			dst = append(dst, text[from:s.at]...)
-		case strict && (c == 'N' || c == 'I' || c == '-' && bytes.HasPrefix(text[from:], []byte("-I"))):
-			s.value(0)
-			dst = appendString(dst, text[from:s.at])
+			s.Quoted()
+			dst = append(dst, text[from:s.At]...)
+		case strict && s.AtNonFinite():
+			s.Value(0)
+			dst = appendString(dst, text[from:s.At])
 		default:
-			s.at++
+			s.At++
 			dst = append(dst, c)
 		}
 	}

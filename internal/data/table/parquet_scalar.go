@@ -19,6 +19,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // scalarWriter appends a value that is not null as JSON.
@@ -125,11 +127,12 @@ func writeText(dst []byte, v *parquet.Value) ([]byte, error) {
 }
 
 func writeJSON(dst []byte, v *parquet.Value) ([]byte, error) {
-	s := jsonScanner{text: bytesOf(v)}
-	if s.skipSpace(); !s.value(maxParquetDepth+1) || !s.atEnd() || !utf8.Valid(s.text) {
+	s := jsonscan.Scanner{Text: bytesOf(v)}
+	_, ok := s.Value(jsonscan.MaxDepth - maxParquetDepth - 1)
+	if !ok || !s.AtEnd() || !utf8.Valid(s.Text) {
 		return writeText(dst, v)
 	}
-	return appendCompact(dst, s.text, true), nil
+	return appendCompact(dst, s.Text, true), nil
 }
 
 func writeUUID(dst []byte, v *parquet.Value) ([]byte, error) {

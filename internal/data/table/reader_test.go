@@ -415,10 +415,6 @@ func FuzzRead(f *testing.F) {
 func FuzzWritten(f *testing.F) {
 	f.Add("a\"b", "x,\n;y", "{\"a\":[1e5,\"\\u00e9 long enough for a word\"]}")
 	f.Fuzz(func(t *testing.T, a, b, c string) {
-		s := jsonScanner{text: []byte(c)}
-		if s.skipSpace(); (s.value(0) && s.atEnd()) != json.Valid(s.text) && !strings.ContainsAny(c, "NI") {
-			t.Fatalf("encoding/json has another opinion of %q", c)
-		}
 		if text := a + " " + b + " " + c; !utf8.ValidString(text) || strings.Contains(text, "\x00") {
 			return
 		}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // textReader cuts the text of a file into records, and checks them.
@@ -186,7 +188,7 @@ func (t *textReader) next() ([]byte, error) {
 		if t.d.Format == Lines {
 			return record, nil
 		}
-		if s := (jsonScanner{text: record}); s.atEnd() {
+		if s := (jsonscan.Scanner{Text: record}); s.AtEnd() {
 			continue
 		}
 		if t.defersChecks {
@@ -201,9 +203,9 @@ func (t *textReader) next() ([]byte, error) {
 
 // checkObject checks a line of JSON, and collects its keys. The error has no place.
 func (t *textReader) checkObject(record []byte) *Error {
-	s := jsonScanner{text: record}
-	if t.keys.begin(); !s.record(t.keys.add) {
-		return &Error{Msg: s.fault(), Hint: `write one object in each line, as in {"a": 1}, or a list of objects`}
+	s := jsonscan.Scanner{Text: record}
+	if t.keys.begin(); !s.WholeObject(t.keys.add) {
+		return &Error{Msg: objectFault(&s), Hint: `write one object in each line, as in {"a": 1}, or a list of objects`}
 	}
 	if err := t.keys.end(); err != nil {
 		return &Error{Msg: err.Error()}
@@ -350,11 +352,11 @@ func (t *textReader) isOneRow(text []byte, cells int) bool {
 // its place.
 func (t *textReader) peek(at int) (c byte, place int, err error) {
 	for {
-		s := jsonScanner{text: t.in.unread(), at: at}
-		if !s.atEnd() {
-			return s.peek(), s.at, nil
+		s := jsonscan.Scanner{Text: t.in.unread(), At: at}
+		if !s.AtEnd() {
+			return s.Peek(), s.At, nil
 		}
-		if at = s.at; at > MaxRecord {
+		if at = s.At; at > MaxRecord {
 			return 0, at, t.readError(errTooLong)
 		}
 		if err := t.in.fill(); err != nil {
@@ -393,12 +395,12 @@ func (t *textReader) nextElement() ([]byte, error) {
 	t.consume(0, at, t.lineEnds(t.in.unread()[:at]))
 	t.current = t.passed
 	for {
-		s := jsonScanner{text: t.in.unread()}
-		if t.keys.begin(); s.object(0, t.keys.add) {
-			if s.at > MaxRecord {
+		s := jsonscan.Scanner{Text: t.in.unread()}
+		if t.keys.begin(); s.Object(jsonscan.MaxDepth, t.keys.add) {
+			if s.At > MaxRecord {
 				return nil, t.readError(errTooLong)
 			}
-			record := t.consume(s.at, s.at, t.lineEnds(s.text[:s.at]))
+			record := t.consume(s.At, s.At, t.lineEnds(s.Text[:s.At]))
 			if err := t.checkText(record); err != nil {
 				return nil, err
 			}
@@ -408,14 +410,14 @@ func (t *textReader) nextElement() ([]byte, error) {
 			t.compact = appendCompact(t.compact[:0], record, false)
 			return t.compact, nil
 		}
-		if s.at == len(s.text) { // the buffer may end inside of the element
+		if s.At == len(s.Text) { // the buffer may end inside of the element
 			if err := t.in.fill(); err == nil {
 				continue
 			} else if !errors.Is(err, io.EOF) {
 				return nil, t.readError(err)
 			}
-			s.text = t.in.unread()
+			s.Text = t.in.unread()
 		}
-		return nil, t.errorAfter(s.text[:s.at], "invalid JSON: "+s.unexpected(), "")
+		return nil, t.errorAfter(s.Text[:s.At], "invalid JSON: "+describeUnexpected(&s), "")
 	}
 }

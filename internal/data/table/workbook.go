@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
 // maxUnpackedWorkbook is in bytes, and bounds both the XML and the records. Both are held in memory.
@@ -178,7 +180,7 @@ func appendAsCSV(dst []byte, cell string) []byte {
 	if cell[0] != '"' {
 		return append(dst, cell...)
 	}
-	text := unquote([]byte(cell))
+	text := jsonscan.Unquote([]byte(cell))
 	dst = append(dst, '"')
 	for _, c := range bytes.TrimSpace(bytes.ReplaceAll(text, []byte("\r\n"), []byte{' '})) {
 		switch {
