@@ -21,8 +21,8 @@ import (
 // DirName is the name of the state directory.
 const DirName = ".volley"
 
-// ErrReadOnly is wrapped by the error for a directory that cannot be written.
-var ErrReadOnly = errors.New("read-only directory")
+// errReadOnly is wrapped by the error for a directory that cannot be written.
+var errReadOnly = errors.New("read-only directory")
 
 // maxSocketPath is the longest path that fits sockaddr_un on every system: darwin has 104 bytes,
 // including the final zero.
@@ -103,7 +103,7 @@ func (d directory) checkWritable() error {
 	if free, err := lock.TryLock(); err == nil && !free {
 		return nil
 	}
-	return &client.Error{Kind: client.Invalid, Err: ErrReadOnly, Msg: fmt.Sprintf(
+	return &client.Error{Kind: client.Invalid, Err: errReadOnly, Msg: fmt.Sprintf(
 		"%s is read-only: volley needs to write there even to read; copy it to a writable place and name the copy with --dir", d)}
 }
 

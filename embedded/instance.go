@@ -42,9 +42,6 @@ func (in *Instance) Client() *client.Client { return in.client }
 // Dir is the absolute path of the state directory.
 func (in *Instance) Dir() string { return string(in.dir) }
 
-// Addr is where commands of other processes reach the coordinator.
-func (in *Instance) Addr() string { return in.endpoint.Addr }
-
 // ListenAddr is the host:port of Config.Listen, with the actual port. It is empty without one, and
 // in a joined instance.
 func (in *Instance) ListenAddr() string {

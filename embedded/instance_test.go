@@ -62,7 +62,7 @@ func TestSpoolBeforePlan(t *testing.T) {
 			return nil, nil, io.ErrUnexpectedEOF
 		default:
 		}
-		conn, err := client.Connect(client.Options{Addr: in.Addr(), Token: in.endpoint.Token}, append(worker.DialOptions(), intercept)...)
+		conn, err := client.Connect(client.Options{Addr: in.endpoint.Addr, Token: in.endpoint.Token}, append(worker.DialOptions(), intercept)...)
 		return conn, conn, err
 	}})
 	if err != nil {

@@ -93,8 +93,8 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	first := open(t, Config{Dir: dir, Worker: true, Version: "1"})
-	if !first.IsOwner() || !first.HasWorker() || first.Dir() != dir || !strings.HasPrefix(first.Addr(), "unix:") {
-		t.Fatalf("owner %v, working %v, %s", first.IsOwner(), first.HasWorker(), first.Addr())
+	if !first.IsOwner() || !first.HasWorker() || first.Dir() != dir || !strings.HasPrefix(first.endpoint.Addr, "unix:") {
+		t.Fatalf("owner %v, working %v, %s", first.IsOwner(), first.HasWorker(), first.endpoint.Addr)
 	}
 	id := submit(t, first, &volleyv1.JobSpec{Name: "a", Command: []string{"/bin/sh", "-c", "echo out; echo err >&2"}})
 	second := open(t, Config{Dir: dir, Worker: true})
@@ -183,10 +183,10 @@ func TestLongPath(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long", 30), DirName)
 	owner := open(t, Config{Dir: dir})
-	if !strings.HasPrefix(owner.Addr(), "127.0.0.1:") {
-		t.Errorf("address %s", owner.Addr())
+	if !strings.HasPrefix(owner.endpoint.Addr, "127.0.0.1:") {
+		t.Errorf("address %s", owner.endpoint.Addr)
 	}
-	if guest := open(t, Config{Dir: dir}); guest.IsOwner() || guest.Addr() != owner.Addr() {
+	if guest := open(t, Config{Dir: dir}); guest.IsOwner() || guest.endpoint.Addr != owner.endpoint.Addr {
 		t.Error("the guest is elsewhere")
 	}
 }

@@ -27,18 +27,18 @@ const (
 const (
 	// QueuedOnMissing makes them ask for GPUs that no node has.
 	QueuedOnMissing = "missing"
-	// QueuedOnBusy makes them wait for the worker, of which one of them takes all CPUs but one.
-	QueuedOnBusy = "busy"
+	// queuedOnBusy makes them wait for the worker, of which one of them takes all CPUs but one.
+	queuedOnBusy = "busy"
 )
 
 // Limits of a Config.
 const (
-	MaxTasks   = 1_000_000_000
-	MaxWaiting = 1_000_000
-	MaxWorkers = 10_000
-	MaxUsers   = 5000 // fewer than the ended jobs that a coordinator keeps
-	MaxSlots   = 1024
-	MaxSamples = 1_000_000
+	maxTasks   = 1_000_000_000
+	maxWaiting = 1_000_000
+	maxWorkers = 10_000
+	maxUsers   = 5000 // fewer than the ended jobs that a coordinator keeps
+	maxSlots   = 1024
+	maxSamples = 1_000_000
 )
 
 // Config configures a run. Zero fields get defaults.
@@ -47,7 +47,7 @@ type Config struct {
 	// Tasks of the array job. Default: 1,000,000; spawn and jobs: 20,000.
 	Tasks uint64
 	// Waiting is how many separate jobs wait all the time: more are submitted as they start, until Tasks have
-	// ended. Default: all are submitted before the first runs, unless they are more than MaxWaiting.
+	// ended. Default: all are submitted before the first runs, unless they are more than maxWaiting.
 	Waiting uint64
 	// Users of dispatch and scale submit Arrays in turn, which are jobs with an equal part of Tasks each.
 	// Defaults: 1, and one for each user.
@@ -112,8 +112,8 @@ func (c *Config) setDefaults(cpus int) {
 			c.Tasks = 20_000
 		}
 	}
-	if c.Waiting == 0 && c.Kind == Jobs && c.Tasks > MaxWaiting {
-		c.Waiting = MaxWaiting
+	if c.Waiting == 0 && c.Kind == Jobs && c.Tasks > maxWaiting {
+		c.Waiting = maxWaiting
 	}
 	if c.Users == 0 {
 		c.Users = 1
@@ -157,14 +157,14 @@ func (c *Config) validate() error {
 	default:
 		return invalid("there is no benchmark %q", c.Kind)
 	}
-	if c.Tasks > MaxTasks {
-		return invalid("--tasks %d: want a number from 1 to %d", c.Tasks, MaxTasks)
+	if c.Tasks > maxTasks {
+		return invalid("--tasks %d: want a number from 1 to %d", c.Tasks, maxTasks)
 	}
-	if c.Queued > MaxTasks {
-		return invalid("--queued %d: want a number from 0 to %d", c.Queued, MaxTasks)
+	if c.Queued > maxTasks {
+		return invalid("--queued %d: want a number from 0 to %d", c.Queued, maxTasks)
 	}
-	if c.Waiting > MaxWaiting {
-		return invalid("--waiting %d: want a number from 1 to %d", c.Waiting, MaxWaiting)
+	if c.Waiting > maxWaiting {
+		return invalid("--waiting %d: want a number from 1 to %d", c.Waiting, maxWaiting)
 	}
 	if c.Kind == Jobs && c.Coordinator != "" {
 		return invalid("--coordinator %s: jobs drains all workers while it submits, so it needs a coordinator of its own; leave the option out", c.Coordinator)
@@ -178,7 +178,7 @@ func (c *Config) validate() error {
 	if c.SubmitFirst && c.Coordinator != "" {
 		return invalid("--submit-first: drains all workers, so it needs a coordinator of the benchmark's own; leave out --coordinator")
 	}
-	if err := between("users", int64(c.Users), 1, int64(min(MaxUsers, c.Tasks))); err != nil {
+	if err := between("users", int64(c.Users), 1, int64(min(maxUsers, c.Tasks))); err != nil {
 		return err
 	}
 	if c.Duration < 0 {
@@ -187,24 +187,24 @@ func (c *Config) validate() error {
 	if c.TaskTime < 0 || c.TaskTime > time.Hour {
 		return invalid("--task-time %v: want a duration from 0 to 1h", c.TaskTime)
 	}
-	if c.QueuedOn != QueuedOnMissing && c.QueuedOn != QueuedOnBusy {
-		return invalid("--queued-on %q: want %s or %s", c.QueuedOn, QueuedOnMissing, QueuedOnBusy)
+	if c.QueuedOn != QueuedOnMissing && c.QueuedOn != queuedOnBusy {
+		return invalid("--queued-on %q: want %s or %s", c.QueuedOn, QueuedOnMissing, queuedOnBusy)
 	}
-	if c.QueuedOn == QueuedOnBusy && c.Coordinator != "" {
-		return invalid("--queued-on %s: needs a worker of known size, so it cannot be used with --coordinator", QueuedOnBusy)
+	if c.QueuedOn == queuedOnBusy && c.Coordinator != "" {
+		return invalid("--queued-on %s: needs a worker of known size, so it cannot be used with --coordinator", queuedOnBusy)
 	}
 	if c.Separate && c.Coordinator != "" {
 		return invalid("--separate: the coordinator at %s has a process of its own already", c.Coordinator)
 	}
-	agents := int64(MaxWorkers)
+	agents := int64(maxWorkers)
 	if c.Kind != Scale {
 		agents = 256 // each is a whole worker, with a directory of its own
 	}
 	return errors.Join(
 		between("workers", int64(c.Workers), 1, agents),
-		between("jobs", int64(c.Arrays), int64(c.Users), int64(min(MaxUsers, c.Tasks))),
-		between("slots", int64(c.Slots), 1, MaxSlots),
-		between("connections", int64(c.Connections), 1, MaxWorkers),
-		between("samples", int64(c.Samples), 1, MaxSamples),
+		between("jobs", int64(c.Arrays), int64(c.Users), int64(min(maxUsers, c.Tasks))),
+		between("slots", int64(c.Slots), 1, maxSlots),
+		between("connections", int64(c.Connections), 1, maxWorkers),
+		between("samples", int64(c.Samples), 1, maxSamples),
 	)
 }

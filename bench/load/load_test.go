@@ -76,7 +76,7 @@ func TestSpawnFails(t *testing.T) {
 
 func TestLatency(t *testing.T) {
 	t.Parallel()
-	for _, on := range []string{"", QueuedOnMissing, QueuedOnBusy} {
+	for _, on := range []string{"", QueuedOnMissing, queuedOnBusy} {
 		t.Run("queued="+on, func(t *testing.T) {
 			t.Parallel()
 			c := Config{Kind: Latency, Samples: 3, QueuedOn: on}
@@ -154,7 +154,7 @@ func TestInterrupted(t *testing.T) {
 				})
 				dir := t.TempDir()
 				r, err := Run(ctx, Config{
-					Kind: kind, Tasks: MaxTasks / 10, Workers: 1, Samples: MaxSamples, Duration: time.Hour, Dir: dir, Logger: slog.New(log),
+					Kind: kind, Tasks: maxTasks / 10, Workers: 1, Samples: maxSamples, Duration: time.Hour, Dir: dir, Logger: slog.New(log),
 				})
 				if err != nil || !r.Interrupted {
 					t.Errorf("%v: %+v", err, r)
@@ -223,15 +223,15 @@ func TestConfig(t *testing.T) {
 		want string
 	}{
 		{Config{Kind: "speed"}, `no benchmark "speed"`},
-		{Config{Kind: Dispatch, Tasks: MaxTasks + 1}, "--tasks 1000000001"},
+		{Config{Kind: Dispatch, Tasks: maxTasks + 1}, "--tasks 1000000001"},
 		{Config{Kind: Dispatch, Workers: -1}, "--workers -1"},
 		{Config{Kind: Dispatch, Workers: 257}, "from 1 to 256"},
-		{Config{Kind: Scale, Workers: MaxWorkers + 1}, "from 1 to 10000"},
-		{Config{Kind: Scale, Slots: MaxSlots + 1}, "--slots 1025"},
+		{Config{Kind: Scale, Workers: maxWorkers + 1}, "from 1 to 10000"},
+		{Config{Kind: Scale, Slots: maxSlots + 1}, "--slots 1025"},
 		{Config{Kind: Scale, Connections: -2}, "--connections -2"},
 		{Config{Kind: Latency, Samples: -1}, "--samples -1"},
 		{Config{Kind: Latency, QueuedOn: "moon"}, `--queued-on "moon"`},
-		{Config{Kind: Latency, Queued: 1, QueuedOn: QueuedOnBusy, Coordinator: "127.0.0.1:1"}, "cannot be used with --coordinator"},
+		{Config{Kind: Latency, Queued: 1, QueuedOn: queuedOnBusy, Coordinator: "127.0.0.1:1"}, "cannot be used with --coordinator"},
 		{Config{Kind: Dispatch, Duration: -1}, "--duration"},
 		{Config{Kind: Dispatch, Separate: true, Coordinator: "127.0.0.1:1"}, "--separate"},
 	} {

@@ -271,7 +271,7 @@ func (r *run) benchLatency(ctx context.Context) (err error) {
 	s := &r.report.Setup
 	s.Samples = r.cfg.Samples
 	cpus := r.cfg.Slots
-	if r.cfg.Queued > 0 && r.cfg.QueuedOn == QueuedOnBusy {
+	if r.cfg.Queued > 0 && r.cfg.QueuedOn == queuedOnBusy {
 		cpus = max(cpus, 3) // with 2, two of the queued ones would fit beside each other
 	}
 	stop, err := r.startProcessWorkers(ctx, cpus)
@@ -362,7 +362,7 @@ func (r *run) submitBacklog(ctx context.Context, cpus int) (string, error) {
 	spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: r.cfg.Queued}}
 	spec.Resources = &volleyv1.Resources{CpuMilli: 1000, Gpu: 4096}
 	s.QueuedOn = "GPUs that no node has"
-	busy := r.cfg.QueuedOn == QueuedOnBusy
+	busy := r.cfg.QueuedOn == queuedOnBusy
 	if busy {
 		spec.Resources = &volleyv1.Resources{CpuMilli: int64(cpus-1) * 1000}
 		s.QueuedOn = fmt.Sprintf("a worker that one of them fills but for 1 of %d CPUs; what is measured has priority", cpus)

@@ -31,7 +31,7 @@ type jobDescriber struct {
 	workers Workers
 	images  *dispatch.Images
 	points  *points.Cache
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 	logs    *logFetcher
 	brief   *briefDescriber
 }

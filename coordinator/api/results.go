@@ -23,7 +23,7 @@ import (
 type resultLister struct {
 	engine  Engine
 	points  *points.Cache
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 }
 
 // ListChildren implements JobService.
@@ -148,7 +148,7 @@ const maxScan = 20_000
 // rowReader reads the tasks of one job, page by page.
 type rowReader struct {
 	engine  Engine
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 	job     uint64
 	points  *points.Points
 	// dataErr is why the data set of a map is not open. Its tasks are still listed.

@@ -24,10 +24,6 @@ import (
 // Engine is what the API needs of the engine.
 type Engine = request.Engine
 
-// OutputStore moves the results that tasks report from the state into blobs,
-// and reads them back.
-type OutputStore = jobresults.OutputStore
-
 // Peers gives access to the blobs of the other coordinators.
 type Peers interface {
 	// Fetch downloads a blob that this coordinator lacks. It returns
@@ -156,7 +152,7 @@ func New(c Config) *Server {
 	}
 	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
-		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: cache,
+		Blobs: blobs, Outputs: &OutputStore{outputs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},

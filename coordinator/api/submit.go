@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -29,7 +30,7 @@ type submitter struct {
 	workers Workers
 	planner *planner.Planner
 	blobs   *BlobService
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 	secrets *secret.Keeper // may be nil
 	aws     *awsJobCompleter
 }
