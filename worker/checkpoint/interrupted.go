@@ -242,7 +242,8 @@ func (s *interruptedDir) isRenamed(f *file) bool {
 	if was := s.beforeByPath[f.path]; was != nil && !isNewFolder {
 		return born == 0 || born > was.stamp.changed // a new file has replaced the old one
 	}
-	return born > 0 && f.stamp.changed-born > int64(fileClockTick) ||
+	// The creation of a file may itself give its folder a time that is one tick later.
+	return born > 0 && min(f.stamp.changed, folder.ModTime().UnixNano())-born > int64(fileClockTick) ||
 		len(s.before) == 0 && !isNewFolder // a wrong guess loses nothing
 }
 

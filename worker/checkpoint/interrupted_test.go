@@ -185,16 +185,33 @@ func TestInterruptedSave(t *testing.T) {
 					if maps.Equal(got, want) {
 						break
 					}
-					if looked.Sub(began) < quietTime/2 {
+					if max(k.firstTook, looked.Sub(began)) < quietTime/2 {
 						t.Errorf("after step %d, known %v: want %c, which is %v; got %v", k.after, k.known, k.want, sizes(want), sizes(got))
 						break
 					}
-					// The machine was so busy that the directory has rested in the middle of the save.
+					// The machine was so busy that the directory has rested in the middle of a save.
 					k = newInterruptedTask(t, p.save(1), k.after, k.want, k.known)
 					_ = clock.Sleep(t.Context(), quietTime+2*fileClockTick)
 				}
 			}
 		})
+	}
+}
+
+// TestNewFileIsNotTakenForRenamed: the clock may tick between the birth of a file and its entry in the folder.
+func TestNewFileIsNotTakenForRenamed(t *testing.T) {
+	t.Parallel()
+	s := &interruptedDir{dir: t.TempDir(), before: []*file{{path: "epoch=1.ckpt"}}}
+	f := &file{path: "epoch=2.ckpt"}
+	do(t, s.dir, adds(f.path, "half"))
+	entered := s.birthTime(f).Add(fileClockTick)
+	if err := os.Chtimes(s.dir, entered, entered); err != nil {
+		t.Fatal(err)
+	}
+	written := entered.Add(fileClockTick).UnixNano()
+	f.stamp = stamp{modified: written, changed: written}
+	if s.isRenamed(f) {
+		t.Error("a file that is being written in place counts as renamed, and so as whole")
 	}
 }
 
@@ -218,6 +235,8 @@ type interruptedTask struct {
 	repo  *Repo
 	line  *History
 	first map[string]string
+
+	firstTook time.Duration
 }
 
 func (k *interruptedTask) open() {
@@ -233,7 +252,9 @@ func newInterruptedTask(t *testing.T, save []step, after int, want byte, known b
 	t.Helper()
 	k := &interruptedTask{t: t, after: after, want: want, known: known, dir: t.TempDir(), repo: NewRepo(openDir(t))}
 	k.open()
+	began := time.Now()
 	do(t, k.dir, save)
+	k.firstTook = time.Since(began)
 	k.first = texts(t, k.dir)
 	return k
 }
