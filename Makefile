@@ -6,6 +6,11 @@ GO ?= go
 # Without the directory's name in what is compiled, all clones and worktrees share Go's build cache.
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
+# The compiler needs a seventh less time when it collects garbage less often.
+ifeq ($(findstring -toolexec,$(GOFLAGS)),)
+GOFLAGS += '-toolexec=env GOGC=400'
+endif
+
 # What `make bench` measures; see CONTRIBUTING.md.
 BENCH ?= .
 COUNT ?= 1
@@ -102,8 +107,8 @@ PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./test/nemesis/survive ./test/compa
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./examples/digits ./examples/images \
 	$(addprefix ./coordinator/,internal/jobresults internal/planner internal/reuse state scheduler starttime permit rpccode imageshare) \
-	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,aws/awsstack aws/cloudformation cluster/idempotency data/export data/results data/rows data/table image/imagespec job/jobfile job/project job/provenance sys/clock sys/systemd sys/usage text text/jsonscan text/render) \
+	$(addprefix ./worker/,core multinode proctree script selfreport spool taskfile) \
+	$(addprefix ./internal/,aws/awsid aws/awspolicy aws/awsstack aws/cloudformation cluster/idempotency data/export data/results data/rows data/table image/imagespec job/definition job/jobfile job/project job/provenance job/tags sys/clock sys/systemd sys/usage text text/jsonscan text/render) \
 	./cmd/internal/doctor ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
 
 # All others, the longest first so that none of them runs alone at the end.
@@ -125,6 +130,12 @@ RACE_FLAG = $(if $(filter 1,$(RACE)),-race)
 
 # One file for each group, with the tests that failed and ran again.
 RERUNS := $(CURDIR)/.bin/reruns
+
+# Cases of each property test.
+export RAPID_CHECKS ?= 40
+
+# Otherwise each process with the race detector sleeps for a second before it exits.
+export GORACE ?= atexit_sleep_ms=0
 
 # go-test runs the tests of packages ($1) with flags ($2), after a prefix of the command ($3).
 # A test that fails runs once more by itself, since machines are busy; not after a data race.
@@ -163,8 +174,9 @@ race: test-programs ## Run the tests of concurrent code, bulk tests and the comm
 LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
 .PHONY: test-long
-test-long: test-programs ## Run the tests that make test keeps short with all their seeds and at full size
-	$(LONG_TEST) ./test/e2e -args -full -many-tasks 10000 -reuse-seeds 20
+test-long: test-programs ## Run the tests with all their seeds and at full size
+	VOLLEY_TEST_LONG=1 GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test RAPID_CHECKS=100 TIMEOUT=60m
+	$(LONG_TEST) ./test/e2e -run 'TestManyTasks|TestReuseEqualsFresh' -args -many-tasks 10000 -reuse-seeds 20
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full

@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/audit"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/hostile"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -297,7 +298,7 @@ func TestHostileCalls(t *testing.T) {
 				_ = conn.Close()
 				conn = dialTLS(t, b.addr, b.as(role, "h2"))
 			}
-			for range 6 * rounds() {
+			for range longtest.Size(2, 6) * rounds() {
 				first, second := hostile.Message(rng, m.Input()), hostile.Message(rng, m.Input())
 				var events volleyv1.ListEventsRequest
 				if m.Path == volleyv1.EventService_ListEvents_FullMethodName && proto.Unmarshal(first, &events) == nil && events.GetFollow() {
@@ -333,7 +334,7 @@ func TestHostileCalls(t *testing.T) {
 	conn := dialTLS(t, b.addr, b.as(pki.Worker, "h2"))
 	connect := volleyv1.File_volley_v1_worker_proto.Services().ByName("WorkerService").Methods().ByName("Connect")
 	told = map[codes.Code]int{}
-	for n := range 60 * rounds() {
+	for n := range longtest.Size(20, 60) * rounds() {
 		hello, err := proto.Marshal(&volleyv1.ConnectRequest{Hello: &volleyv1.Hello{
 			NodeId: "n", Name: "some-worker", Epoch: uint64(n + 1), Capacity: &volleyv1.Resources{CpuMilli: 1000, MemoryBytes: 1 << 30},
 		}})
@@ -383,7 +384,7 @@ func TestCrowds(t *testing.T) {
 		defer c.mu.Unlock()
 		return c.n
 	}
-	const many = 200
+	many := longtest.Size(60, 200)
 	for _, kind := range []string{"handshakes", "guests"} {
 		crowd, open := b.portMux.handshakes, func() (net.Conn, error) { return new(net.Dialer).DialContext(t.Context(), "tcp", b.addr) }
 		if kind == "guests" {

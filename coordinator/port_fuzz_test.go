@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -66,9 +67,9 @@ func FuzzCall(f *testing.F) {
 		}
 	}
 	roles := []pki.Role{pki.Admin, pki.Worker, pki.Coordinator}
-	confs := make([]*tls.Config, len(roles))
+	conns := make([]*grpc.ClientConn, len(roles))
 	for i, r := range roles {
-		confs[i] = b.as(r, "h2")
+		conns[i] = dialTLS(f, b.addr, b.as(r, "h2"))
 	}
 	rng := rand.New(rand.NewPCG(hostileSeed, 3))
 	for i, m := range methods {
@@ -77,7 +78,7 @@ func FuzzCall(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, which, who uint8, data []byte) {
-		conn := dialTLS(t, b.addr, confs[int(who)%len(confs)])
+		conn := conns[int(who)%len(conns)]
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
 		m := methods[int(which)%len(methods)]

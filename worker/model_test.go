@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -284,7 +285,7 @@ func (m *model) step() {
 func TestModel(t *testing.T) {
 	t.Parallel()
 	seeds := []uint64{}
-	for i := range uint64(12) {
+	for i := range uint64(longtest.Size(5, 12)) {
 		seeds = append(seeds, i)
 	}
 	if text := os.Getenv("VOLLEY_SEED"); text != "" {

@@ -12,13 +12,14 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // What is measured; the defaults are a test that this program works.
 var (
 	size    = flag.String("size", "128MiB", "bytes of the tree that is copied, in MiB or GiB")
 	rounds  = flag.Int("rounds", 1, "how often each copies it")
-	records = flag.Int("files", 2000, "files of the directory with small ones only")
+	records = flag.Int("files", longtest.Size(500, 2000), "files of the directory with small ones only")
 	seconds = flag.Float64("task", 0, "seconds that a task computes, alone and while it is saved; 0: none does")
 	s5cmd   = flag.String("s5cmd", "", "path of s5cmd; default: without it")
 	rclone  = flag.String("rclone", "", "path of rclone; default: without it")

@@ -26,12 +26,13 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-var histories = flag.Int("histories", 12, "random histories of a map to check")
+var histories = flag.Int("histories", longtest.Size(5, 12), "random histories of a map to check")
 
 // mapUser runs one map over lines again and again, on a fake worker. The row of a record has its line
 // twice, its length, and the job that did it.

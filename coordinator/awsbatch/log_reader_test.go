@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -182,7 +183,7 @@ func TestLinesBecomeEvents(t *testing.T) {
 // TestEveryWayOfReadingAgrees compares following a stream with reading it later, in both directions and by time.
 func TestEveryWayOfReadingAgrees(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(12) {
+	for seed := range uint64(longtest.Size(4, 12)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		f := &fakeLogs{}
 		o := f.start(10)
@@ -257,7 +258,7 @@ func TestPageOfHugeLogReadsLittle(t *testing.T) {
 // latest timestamp, and remembers only the ids of that one. A search backward then gives the reverse.
 func TestTailShowsEachLineOnce(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(10) {
+	for seed := range uint64(longtest.Size(4, 10)) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		f := &fakeLogs{}
 		var written, shown []string

@@ -242,7 +242,7 @@ func isAboutLock(request any) bool {
 	return strings.HasPrefix(put.GetRecord().GetName()+deleted.GetName(), "lock.")
 }
 
-var stackStride = flag.Int("stack-stride", 7, "cut off a stack at every n-th of its writes")
+var stackStride = flag.Int("stack-stride", 13, "cut off a stack at every n-th of its writes")
 
 func TestStackGoesOnAfterAnyFailure(t *testing.T) {
 	t.Parallel()

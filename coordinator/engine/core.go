@@ -5,6 +5,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -107,8 +108,18 @@ func (o Options) withDefaults() Options {
 	}
 	setDefault(&o.KeepNodes, 7*24*time.Hour)
 	setDefault(&o.SnapshotRecords, 8192)
-	setDefault(&o.SnapshotBytes, 64<<20)
+	setDefault(&o.SnapshotBytes, defaultSnapshotBytes())
 	return o
+}
+
+// linkedSnapshotBytes is set by the linker in tests that need snapshots of a real process.
+var linkedSnapshotBytes string
+
+func defaultSnapshotBytes() uint64 {
+	if n, err := strconv.ParseUint(linkedSnapshotBytes, 10, 64); err == nil {
+		return n
+	}
+	return 64 << 20
 }
 
 func setDefault[T comparable](v *T, d T) {

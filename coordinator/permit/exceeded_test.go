@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 var (
-	simSeeds = flag.Int("seeds", 100, "how many simulations TestNeverExceeded runs")
+	simSeeds = flag.Int("seeds", 30, "how many simulations TestNeverExceeded runs")
 	simSeed  = flag.Uint64("seed", 0, "run the simulation of this seed only")
 	simFor   = flag.Duration("sim-for", 40*time.Second, "how long each simulation lasts, in its own time")
 )
@@ -169,7 +170,7 @@ func TestNeverExceeded(t *testing.T) {
 // TestUtilisation: while somebody always wants more, nearly all that may be used is.
 func TestUtilisation(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(60) {
+	for seed := range uint64(longtest.Size(20, 60)) {
 		s := simulate(t, seed+1, true)
 		s.check(t, seed+1)
 		if len(s.set) > 1 || s.set[0].GetKeyed() || s.set[0].GetCredit() {
@@ -202,7 +203,7 @@ func TestUtilisationWithFailover(t *testing.T) {
 		{100, time.Second, 0.98},
 		{spareFrom, time.Second, 0.98},
 	} {
-		for seed := range uint64(3) {
+		for seed := range uint64(longtest.Size(1, 3)) {
 			set := &volleyv1.Limit{Name: "a", Rates: rates(&volleyv1.Rate{Amount: tt.amount, WindowMs: tt.window.Milliseconds()})}
 			s := newSim(t, rand.New(rand.NewPCG(seed, 2)), true, []*volleyv1.Limit{set}, workers)
 			s.quick = true

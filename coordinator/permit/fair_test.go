@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -67,7 +68,7 @@ func owned(_ Source, job uint64) Requester { return Requester{User: fmt.Sprint("
 func TestMaxMin(t *testing.T) {
 	t.Parallel()
 	const rate = 500
-	for seed := range uint64(200) {
+	for seed := range uint64(longtest.Size(60, 200)) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		o := newOne(t, perSecond("a", rate))
 		o.a.Requester = owned

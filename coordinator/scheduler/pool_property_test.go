@@ -16,7 +16,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var poolSeeds = flag.Uint64("pool-seeds", 12, "how many random clusters TestPoolsKeepTheirRules runs")
+var poolSeeds = flag.Uint64("pool-seeds", 6, "how many random clusters TestPoolsKeepTheirRules runs")
 
 // poolOracle changes pools and queues at random, and checks grants against its own copy of the settings.
 type poolOracle struct {

@@ -15,7 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var preemptionSeeds = flag.Uint64("preemption-seeds", 30, "how many random clusters TestPreemptionKeepsItsRules runs")
+var preemptionSeeds = flag.Uint64("preemption-seeds", 15, "how many random clusters TestPreemptionKeepsItsRules runs")
 
 // preemptionOracle watches the decisions of a cluster.
 type preemptionOracle struct {

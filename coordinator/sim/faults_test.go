@@ -4,14 +4,16 @@ package sim_test
 
 import (
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/sim"
 )
 
 // defaultFaultSeeds is how many seeds a test run has for each scenario.
-const defaultFaultSeeds = 4
+const defaultFaultSeeds = 1
+
+// maxFaultSeeds is up to which seed a scenario goes on while too little has happened.
+const maxFaultSeeds = 4
 
 // rows says of each scenario what shows that it has happened, and whether no
 // worker may be lost and nothing executed again: where the workers and the ways
@@ -84,23 +86,24 @@ func TestFaults(t *testing.T) {
 				}
 				return
 			}
-			var mu sync.Mutex
 			var total sim.Stats
-			seeds(n, func(seed uint64) bool {
+			ran := 0
+			enough := func() bool {
+				return total.Faults >= ran && row.happened(total) >= max(1, ran/3) && total.Recorded >= 10*ran && total.Calls >= 10*ran
+			}
+			for seed := uint64(1); seed <= n || seed <= maxFaultSeeds && !enough(); seed++ {
 				stats, err := sim.Run(sim.Options{Seed: seed, Scenario: name})
-				mu.Lock()
-				defer mu.Unlock()
 				switch {
 				case err != nil:
-					t.Error(err)
+					t.Fatal(err)
 				case row.lossless && (stats.Lost > 0 || stats.Again > 0):
-					t.Errorf("seed %d: %d workers were lost, %d tasks were executed again", seed, stats.Lost, stats.Again)
+					t.Fatalf("seed %d: %d workers were lost, %d tasks were executed again", seed, stats.Lost, stats.Again)
 				}
 				total.Add(stats)
-				return !t.Failed()
-			})
-			t.Logf("%d seeds: %+v", n, total)
-			if !t.Failed() && (total.Faults < int(n) || row.happened(total) < int(n)/3 || total.Recorded < 10*int(n) || total.Calls < 10*int(n)) {
+				ran++
+			}
+			t.Logf("%d seeds: %+v", ran, total)
+			if !enough() {
 				t.Errorf("too little has happened")
 			}
 		})

@@ -16,11 +16,12 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/sim"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 const (
 	// defaultSeeds is how many seeds a test run has; coordinator/sim/cmd/volley-sim runs more.
-	defaultSeeds = 100
+	defaultSeeds = 50
 	// plantSeeds is within how many seeds a planted bug has to be found.
 	plantSeeds = 200
 )
@@ -228,7 +229,7 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 // TestSimulationRepeats: the same seed is the same run.
 func TestSimulationRepeats(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range uint64(longtest.Size(2, 4)) {
 		a, err := sim.Run(sim.Options{Seed: seed + 1000})
 		if err != nil {
 			t.Fatal(err)

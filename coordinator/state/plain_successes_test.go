@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,7 +20,7 @@ import (
 func TestPlainSuccessesAreRecordedLikeOthers(t *testing.T) {
 	t.Parallel()
 	const size = 3*chunkLen + 17
-	for seed := range uint64(60) {
+	for seed := range uint64(longtest.Size(20, 60)) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		inRuns, oneByOne := New(), New()
 		now := int64(1_000_000)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
@@ -52,7 +53,7 @@ func TestLosses(t *testing.T) {
 }
 
 func seeds(t *testing.T, f func(*testing.T, uint64)) {
-	list := []uint64{1, 2}
+	list := longtest.Size([]uint64{1}, []uint64{1, 2})
 	if text := os.Getenv("VOLLEY_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {

@@ -54,6 +54,7 @@ func newAWSUser(t *testing.T, bin string) *awsUser {
 	}
 	u.vars = append(slices.Clone(u.proxy),
 		"PATH="+strings.Join([]string{bin, filepath.Dir(volley), os.Getenv("PATH")}, string(os.PathListSeparator)),
+		"PYTHONDONTWRITEBYTECODE=", // or each call of a client compiles all its modules again
 		"AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull)
 	addr := porttest.Addr(t)
 	u.url = "http://" + addr

@@ -152,7 +152,7 @@ func TestCheckpointOfCleared(t *testing.T) {
 	f := newField(bounded(t), t)
 	f.coordinatorAndStore()
 	f.worker("w1", "--cpus", "1", "--store", f.path("store"))
-	const n = 8000
+	n := sized(4000, 8000)
 	id := f.submit(fmt.Sprintf(`name: many
 run: |
   cd "$VOLLEY_CHECKPOINT_DIR"

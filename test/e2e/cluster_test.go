@@ -22,13 +22,14 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // volley is the path of the binary under test.
 var volley string
 
-var full = flag.Bool("full", false, "run tests that have two sizes at the large one")
+var full = flag.Bool("full", longtest.Size(false, true), "run tests that have two sizes at the large one")
 
 // sized returns short, or with -full large.
 func sized[T any](short, large T) T {

@@ -53,12 +53,12 @@ func (f flipped) turn(t *testing.T) {
 // coordinator repair`, which the error names, has it filled by the others.
 func TestDamagedMember(t *testing.T) {
 	t.Parallel()
-	const size = 500
+	size := sized[uint64](100, 500)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	// A snapshot every MiB: the files of each start are a 64th of what they would be.
-	often := variant(t, "often", constants{snapshotBytes: 1 << 20})
+	often := variant(t, "often", "coordinator/engine.linkedSnapshotBytes=1048576")
 	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	defer cancel()
 	c := newThree(ctx, t, map[string]string{"c1": often, "c2": often, "c3": often}, nil)
@@ -186,7 +186,7 @@ func TestDamagedMember(t *testing.T) {
 		{name: "record that a snapshot stands for", times: 1, cut: true, pick: func() flipped {
 			return behind(file("journal/raft.db"), strings.Repeat("9", 4000), 10)
 		}},
-		{name: "log", times: 2, pick: func() flipped { return within(file("journal/raft.db")) }},
+		{name: "log", times: sized(1, 2), pick: func() flipped { return within(file("journal/raft.db")) }},
 		{name: "stable store", times: 1, refused: true, pick: func() flipped { return behind(file("journal/raft.db"), "CurrentTerm", 8) }},
 		{name: "FORMAT", times: 1, refused: true, pick: func() flipped { return within(file("journal/FORMAT")) }},
 		{name: "blob", times: 1, mended: true, pick: func() flipped { return within(file(fmt.Sprintf("blobs/%x", sum))) }},

@@ -64,7 +64,7 @@ func TestFailingDisk(t *testing.T) {
 	defer cancel()
 	c := newThree(ctx, t, nil, nil)
 	c.worker("w1", volley)
-	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"), 20*time.Millisecond)
+	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"), sized(150*time.Millisecond, 20*time.Millisecond))
 	more := func(what string) {
 		t.Helper()
 		begin, goal := time.Now(), l.acked.Load()+5

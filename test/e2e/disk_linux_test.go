@@ -60,7 +60,7 @@ func TestFullDisks(t *testing.T) {
 		stalled = "the disk is full; writes are stalled"
 	)
 
-	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"), 20*time.Millisecond)
+	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"), sized(150*time.Millisecond, 20*time.Millisecond))
 	more := func(what string) {
 		t.Helper()
 		goal := l.acked.Load() + 10

@@ -22,8 +22,10 @@ import (
 // late is sent again, and no task sees it.
 func TestCrawler(t *testing.T) {
 	t.Parallel()
-	const file, items = "examples/crawler/crawl.yaml", 5000
+	const file, itemsPerTask = "examples/crawler/crawl.yaml", 250
+	items := sized(1500, 5000)
 	e := newExample(t, "crawler", "crawler")
+	e.keepLines("items.txt", items)
 	address := porttest.Addr(t)
 	api := exec.CommandContext(t.Context(), filepath.Join(e.dir, "crawler"), "serve", "-listen", address)
 	api.Stderr = os.Stderr
@@ -45,7 +47,7 @@ func TestCrawler(t *testing.T) {
 	if err := json.Unmarshal([]byte(out[strings.LastIndexByte(out, '\n')+1:]), &got); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	e.want(file, got, counts{State: "SUCCEEDED", Total: 20, Succeeded: 20})
+	e.want(file, got, counts{State: "SUCCEEDED", Total: items / itemsPerTask, Succeeded: items / itemsPerTask})
 
 	seen := make(map[int]bool)
 	for line := range strings.Lines(e.volley(0, "logs", "crawl", "--all", "--stdout", "--no-prefix")) {

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -32,14 +31,7 @@ func TestOracle(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	e := newExample(t, "oracle", "oracle")
-	asked := filepath.Join(e.dir, "questions.txt")
-	text, err := os.ReadFile(asked)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(asked, bytes.Join(bytes.SplitAfter(text, []byte("\n"))[:questions], nil), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	e.keepLines("questions.txt", questions)
 	address := porttest.Addr(t)
 	model := exec.CommandContext(ctx, filepath.Join(e.dir, "oracle"), "serve", "-listen", address, "-takes", takes)
 	model.Stderr = os.Stderr

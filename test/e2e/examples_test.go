@@ -373,6 +373,19 @@ func (e *example) moved(file, job string, epochs int) {
 	}
 }
 
+// keepLines cuts a file of the example down to its first n lines.
+func (e *example) keepLines(name string, n int) {
+	e.t.Helper()
+	name = filepath.Join(e.dir, name)
+	text, err := os.ReadFile(name)
+	if err == nil {
+		err = os.WriteFile(name, bytes.Join(bytes.SplitAfter(text, []byte("\n"))[:n], nil), 0o600)
+	}
+	if err != nil {
+		e.t.Fatal(err)
+	}
+}
+
 // TestLongDigits has the machine of a long training go, as its README says, and compares the
 // weights with those of one that nothing has happened to.
 func TestLongDigits(t *testing.T) {

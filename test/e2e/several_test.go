@@ -209,7 +209,7 @@ func TestHangUp(t *testing.T) {
 // had finished, also what the coordinator had not recorded yet.
 func TestKilledRunRepeatsNothing(t *testing.T) {
 	t.Parallel()
-	const tasks, rounds = 40, 4
+	tasks, rounds := 40, sized(2, 4)
 	// A worker may be killed between the end of a task and the record of it,
 	// which takes some milliseconds: the last tasks are left out.
 	const last = 6
@@ -309,7 +309,7 @@ func TestWaitOutlivesTheOwner(t *testing.T) {
 func TestKilledRunGoesOn(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	const n = 40
+	n := sized(20, 40)
 	f.write("job.yaml", fmt.Sprintf(`name: job
 array: 2
 resources: {cpu: 0.1}

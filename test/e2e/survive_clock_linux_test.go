@@ -27,7 +27,11 @@ func TestSurviveClockSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stepped := program(t, "stepped", files)
+	overlay, err := buildtest.Overlay(t.TempDir(), files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stepped := program(t, overlay)
 	f := newField(bounded(t), t)
 	set := func(name string, by time.Duration) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/testing/history"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 const second = int64(time.Second)
@@ -263,7 +264,7 @@ func TestRecord(t *testing.T) {
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	all := map[Fault]bool{}
-	for seed := range uint64(50) {
+	for seed := range uint64(longtest.Size(20, 50)) {
 		p := NewPlan(seed, Everything, 5*time.Minute)
 		if d := cmp.Diff(p, NewPlan(seed, Everything, 5*time.Minute)); d != "" {
 			t.Fatalf("two plans of one seed differ:\n%s", d)

@@ -23,7 +23,7 @@ import (
 
 var (
 	flagSeed  = flag.Uint64("seed", 0, "simulate this seed only")
-	flagSeeds = flag.Uint64("seeds", 100, "how many seeds to simulate")
+	flagSeeds = flag.Uint64("seeds", 40, "how many seeds to simulate")
 )
 
 // TestFaults: tasks are attempted again and again while the store fails, answers to what

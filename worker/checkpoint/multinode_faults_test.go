@@ -27,7 +27,7 @@ func TestMultiNodeFaults(t *testing.T) {
 		return
 	}
 	total := map[string]int{}
-	seeds := *flagSeeds / 3 // each restores a dozen directories more than a single task
+	seeds := max(*flagSeeds, 40) / 3 // each restores a dozen directories more than a single task
 	for seed := range seeds {
 		w := newMultiNodeWorld(t, seed+1)
 		w.run()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -15,7 +16,7 @@ import (
 // two ways of an exchange are.
 func TestMappingError(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(200) {
+	for seed := range uint64(longtest.Size(60, 200)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		ppm, offset := r.Int64N(2*maxDriftPPM+1)-maxDriftPPM, upTo(r, 1000*time.Hour)-500*time.Hour
 		now := clock.Moment(time.Hour)

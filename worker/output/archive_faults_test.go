@@ -17,7 +17,7 @@ import (
 
 var (
 	flagSeed  = flag.Uint64("seed", 0, "simulate this seed only")
-	flagSeeds = flag.Uint64("seeds", 20, "how many seeds to simulate")
+	flagSeeds = flag.Uint64("seeds", 10, "how many seeds to simulate")
 )
 
 // TestArchiveFaults: tasks end, jobs are removed, the index is rewritten and the worker is

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -18,10 +19,15 @@ import (
 )
 
 // The versions of the protocol that this program speaks. See "Versions" in the package comment.
-const (
-	minVersion = legacyVersion
-	maxVersion = 4
-)
+var minVersion, maxVersion = func() (uint64, uint64) {
+	if n, err := strconv.ParseUint(onlyVersion, 10, 64); err == nil {
+		return n, n
+	}
+	return legacyVersion, 4
+}()
+
+// onlyVersion is set by the linker in tests of upgrades, for a program that speaks no other version.
+var onlyVersion string
 
 // On the wire a frame is its length (uint32, little endian, without itself), one byte with its
 // kind, and a payload.

@@ -11,6 +11,7 @@ import (
 
 	tea "charm.land/bubbletea/v2"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -198,7 +199,7 @@ func TestCursorStaysWithItsRow(t *testing.T) {
 	u.press("v", "s", "down", "down", "down", "down", "down")
 	u.press("pgdown", "pgdown")
 	want := u.m.rows[u.m.cursors[upper].at].id()
-	for round := range 20 {
+	for round := range longtest.Size(7, 20) {
 		next := large(50)
 		for i, d := range next.Devices {
 			d.Sample.UtilizationMilli = uint32((i*31 + round*77) % 1000)

@@ -23,14 +23,15 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
 var (
 	seed      = flag.Uint64("seed", 1, "of victims, times and faults")
-	nNotices  = flag.Int("notices", 8, "how many machines are told to go")
-	nPoints   = flag.Int("points", 16, "how often something is killed or cut off")
+	nNotices  = flag.Int("notices", longtest.Size(4, 8), "how many machines are told to go")
+	nPoints   = flag.Int("points", longtest.Size(8, 16), "how often something is killed or cut off")
 	away      = flag.Duration("away", 4*time.Second, "how long the store is away")
 	duration  = flag.Duration("duration", 0, "after this time nothing more is killed or cut off; 0: when all points are done")
 	nWorkers  = flag.Int("workers", 4, "machines that tasks run on")

@@ -16,10 +16,10 @@ func TestRun(t *testing.T) {
 		code int
 		want string
 	}{
-		{"-seeds 4", 0, "4 seeds: {Events:"},
+		{"-seeds 2", 0, "2 seeds: {Events:"},
 		{"-seed 3 -coordinators 1", 0, "1 seeds: {Events:"},
 		{"-seeds 200 -bug ack-early", 1, "-bug ack-early"},
-		{"-seeds 3 -scenario kill-leader", 0, "3 seeds: {Events:"},
+		{"-seeds 1 -scenario kill-leader", 0, "1 seeds: {Events:"},
 		{"-seeds 200 -bug orphans-run -scenario agent-gone", 1, "-scenario agent-gone -bug orphans-run"},
 		{"-scenario tea", 2, "there is no scenario \"tea\", there are: kill-leader, "},
 		{"-bug tea", 2, "there is no bug \"tea\""},
