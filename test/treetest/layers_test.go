@@ -273,7 +273,7 @@ var layers = []layer{
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",
 	},
 	{
-		folder: "test/agree", tests: []string{"proto", "client", "worker", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
+		folder: "test/agree", tests: []string{"proto", "internal", "client", "worker", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
 		reason: "it holds coordinator and worker against each other from outside, as they are",
 	},
 	{
