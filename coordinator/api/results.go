@@ -26,7 +26,7 @@ type resultLister struct {
 	workers Workers
 	engine  Engine
 	points  *points.Cache
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 }
 
 // ListChildren implements JobService.
@@ -162,7 +162,7 @@ const maxScan = 20_000
 type rowReader struct {
 	workers Workers
 	engine  Engine
-	outputs *OutputStore
+	outputs *jobresults.OutputStore
 	job     uint64
 	points  *points.Points
 	// dataErr is why the data set of a map is not open. Its tasks are still listed.
