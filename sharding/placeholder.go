@@ -196,6 +196,6 @@ func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
 		spec.GetResults() != nil || spec.GetCompanion() != nil ||
 		spec.GetStop() != nil || spec.GetMetric().GetPattern() != "" ||
-		spec.GetOutputs() != nil || spec.GetSpace().GetMap().GetGrow() != nil || hasRelativeColumns(spec) ||
+		spec.GetOutputs() != nil || spec.GetJobInputs() != nil || spec.GetSpace().GetMap().GetGrow() != nil || hasRelativeColumns(spec) ||
 		spec.GetSweepPoint() != nil || IsMultiNodeSweep(spec) || slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenNameOrNull)
 }

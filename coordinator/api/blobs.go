@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -332,6 +333,9 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 						}
 					}
 					last = j.Spec.GetInputs()
+					for _, f := range jobspec.JobInputFiles(j.Spec) {
+						named[string(f.GetDigest())] = true
+					}
 					for _, digest := range layerBlobs(j.Spec.GetContainer().GetImage()) {
 						named[string(digest)] = true
 					}

@@ -93,7 +93,7 @@ func satisfiedForMS(st *state.State, depends []*journalv1.Depend) *int64 {
 
 // deferredWork returns the parts of a deferred spec that say which tasks it will have.
 func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	work := proto.CloneOf(&volleyv1.JobSpec{Space: spec.GetSpace(), Deferred: spec.GetDeferred()})
+	work := proto.CloneOf(&volleyv1.JobSpec{Space: spec.GetSpace(), Deferred: spec.GetDeferred(), JobInputs: spec.GetJobInputs()})
 	work.Deferred.Reuse, work.Deferred.KeepDone = false, false
 	if records, m := work.Deferred.GetRecords(), work.GetSpace().GetMap(); records != nil {
 		records.ReadAt = 0

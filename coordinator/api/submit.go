@@ -233,6 +233,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
 	}
+	if err := checkJobInputs(ctx, s.engine, s.blobs, op); err != nil {
+		return nil, err
+	}
 	if err := planner.CheckPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
 		return nil, request.ToStatus(err)
 	}
@@ -322,6 +325,10 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
 			if !ok && d.GetGivesRecords() {
 				refused = request.Invalid("map.over: there is no job %q", request.Clip(d.GetJobId()))
+				return
+			}
+			if !ok && jobspec.GivesOnlyFiles(spec, n) {
+				refused = request.Invalid("inputs: there is no job %q", request.Clip(d.GetJobId()))
 				return
 			}
 			if !ok {

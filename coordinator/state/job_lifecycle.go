@@ -215,11 +215,12 @@ func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
 	*j = *complete
 	before := lc.step.events.beginComparison(j)
 	for _, r := range op.GetReuse() {
-		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
+		reuseResults(lc.jobs, j, r, op.GetOrigins())
 	}
 	lc.jobs.index.countOrigins(j, 1)
 	lc.countLive(j, 1)
 	if j.records != nil {
+		j.records.growth.Records, _ = inheritedRecords(lc.jobs, op) // checkSubmit has returned the error
 		j.records.addReused(j, op)
 	}
 	lc.releaseReady(j)

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"path/filepath"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/taskfile"
 )
 
@@ -32,6 +34,10 @@ type execution struct {
 	unsetVariable string           // warning about a parameter that no variable can hold; empty: none
 	hasShellFile  bool             // its shell may read the `run` text from sharedScript
 	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
+
+	// ownInputs are the files that this task alone gets from other jobs, and project has them beside those of its job.
+	ownInputs []*volleyv1.Input
+	project   *stage.Project
 
 	// Of a map with Map.data, whose processes all have the index and count of their task.
 	mapTask      *mapTask

@@ -176,6 +176,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 	if prep.startSubdir = sharding.StartSubdir(j.Spec); prep.startSubdir != "" {
 		prep.inputs = inputsBelow(prep.startSubdir, prep.inputs)
 	}
+	prep.inputs = replaceInputs(prep.inputs, inputsOfFiles(prep.startSubdir, j.Spec.GetJobInputs().GetCommon()))
 	files, err := p.fetchInputs(ctx, prep.inputs, j)
 	if err != nil {
 		return err

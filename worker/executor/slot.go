@@ -32,6 +32,7 @@ import (
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/taskfile"
 	"github.com/volley-batch/volley/worker/tasksocket"
@@ -370,22 +371,50 @@ func (s *Slot) computeParameters(c *execution) (err error) {
 	return err
 }
 
+// fetchOwnInputs gives a task that has its own files from other jobs a project with them.
+func (s *Slot) fetchOwnInputs(c *execution) error {
+	own := ownInputsOf(c.task.Spec, c.index)
+	switch {
+	case own == nil:
+		return nil
+	case own.GetError() != "":
+		return errors.New(own.GetError())
+	}
+	inputs := inputsOfFiles(s.prep.startSubdir, own.GetFiles())
+	files, err := s.p.preparer.fetchInputs(s.p.ctx, inputs, c.task.job)
+	if err != nil {
+		return err
+	}
+	c.ownInputs = inputs
+	if c.project, err = s.prep.project.With(inputs, files); err != nil {
+		return err
+	}
+	s.workdir.SwitchJob(c.project, true)
+	return nil
+}
+
+// projectOf returns the files that a task finds in its directory.
+func (s *Slot) projectOf(c *execution) *stage.Project { return cmp.Or(c.project, s.prep.project) }
+
 // enterDir creates the task's working directory, with its inputs and records.
 func (s *Slot) enterDir(c *execution) error {
 	t := c.task
 	if c.dir = t.Spec.GetWorkdir(); c.dir == "" {
-		var err error
+		err := s.fetchOwnInputs(c)
+		if err != nil {
+			return err
+		}
 		if c.attemptDir, err = s.workdir.Make(t.JobID, t.Size, c.index, t.Attempt); err != nil {
 			return err
 		}
 		if c.dir, c.ownDir = c.attemptDir, true; s.prep.startSubdir != "" {
 			c.dir += "/" + s.prep.startSubdir
 		}
-		if err := s.workdir.PutProject(c.attemptDir, s.prep.project); err != nil {
+		if err := s.workdir.PutProject(c.attemptDir, s.projectOf(c)); err != nil {
 			return err
 		}
 	}
-	if !c.ownDir || s.prep.hasInput(selfreport.FileName) { // left by a manual run, for example
+	if !c.ownDir || c.project != nil || s.prep.hasInput(selfreport.FileName) { // left by a manual run, for example
 		c.staleResults = selfreport.StampIn(c.dir)
 	}
 	if c.mapTask != nil {
@@ -845,7 +874,7 @@ func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
 		return // its program has moved to the top of the project
 	}
 	var reports []string
-	for path := range s.workdir.FilesInSubfolders(c.attemptDir, s.prep.project) {
+	for path := range s.workdir.FilesInSubfolders(c.attemptDir, s.projectOf(c)) {
 		switch name := filepath.Base(path); {
 		case name == records.FileName && c.mapTask != nil:
 			m.Remark(path + " is not read: write rows to the file $VOLLEY_RESULTS")
@@ -891,6 +920,10 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 // nothing in it.
 func (s *Slot) leaveDir(c *execution) {
 	s.outputs.awaitRecords()
+	if len(c.ownInputs) > 0 {
+		_ = s.p.stage.Release(c.ownInputs) // the next sweep of the store removes what is left
+		c.ownInputs = nil
+	}
 	c.removeShellFile()
 	if c.recordsPath != "" {
 		// The task may have removed it.
@@ -902,7 +935,7 @@ func (s *Slot) leaveDir(c *execution) {
 		}
 		return
 	}
-	if err := s.workdir.Release(c.attemptDir, s.prep.project, c.stragglers); err != nil {
+	if err := s.workdir.Release(c.attemptDir, s.projectOf(c), c.stragglers); err != nil {
 		s.p.log.Warn("cannot reuse the files of a job; they are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
 	}
 }

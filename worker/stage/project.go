@@ -104,6 +104,21 @@ func NewProject(inputs []*volleyv1.Input, files []string, excludeDir string) (*P
 	return p, nil
 }
 
+// With returns a project that also has these inputs, in place of those at the same paths. p may be nil.
+func (p *Project) With(inputs []*volleyv1.Input, files []string) (*Project, error) {
+	added, err := NewProject(inputs, files, "")
+	if err != nil || p == nil {
+		return added, err
+	}
+	inputs, files = slices.Clip(inputs), slices.Clip(files)
+	for _, e := range p.entries {
+		if e.input != nil && !added.Has(e.path) {
+			inputs, files = append(inputs, e.input), append(files, e.source)
+		}
+	}
+	return NewProject(inputs, files, "")
+}
+
 // isBelowAny says whether a path is below one of the directories.
 func isBelowAny(path string, dirs map[string]bool) bool {
 	for dir := filepath.Dir(path); dir != "."; dir = filepath.Dir(dir) {

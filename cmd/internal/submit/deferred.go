@@ -17,13 +17,16 @@ import (
 
 const warningPrefix = "warning: "
 
-// finishSpec does what a deferred spec has left for the end of its dependencies, which are given with their ids. Each
-// part of volleyv1.Deferred is one step. On a worker, j has only its Spec.
+// finishSpec does what a deferred spec has left for the end of its dependencies, which are given with their ids.
+// On a worker, j has only its Spec.
 func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, err error) {
 	if j.Spec.GetDeferred().GetRecords() != nil {
 		if warnings, err = readRecords(ctx, c, j, dependencies); err != nil {
 			return nil, err
 		}
+	}
+	if err := chooseInputs(ctx, c, j.Spec, dependencies); err != nil {
+		return nil, err
 	}
 	j.Spec.Deferred = nil
 	return warnings, nil
@@ -38,7 +41,8 @@ func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*
 			return nil, err
 		}
 		defer os.RemoveAll(dir)
-		if rowsFile, err = saveRows(ctx, c, dependencies[i].GetJobId(), dir); err != nil {
+		takesFiles := slices.ContainsFunc(j.Spec.GetJobInputs().GetSources(), func(in *volleyv1.JobInput) bool { return pairsRows(j.Spec, in) })
+		if rowsFile, err = saveRows(ctx, c, dependencies[i].GetJobId(), dir, takesFiles); err != nil {
 			return nil, err
 		}
 	}
@@ -56,8 +60,8 @@ func withoutPosition(d jobfile.Diagnostic) string {
 
 // finishForOlderCluster finishes a spec with what is there now, since the cluster cannot defer it.
 func finishForOlderCluster(ctx context.Context, c *client.Client, j *Job) (warnings []string, _ error) {
-	if slices.ContainsFunc(j.Spec.GetDependsOn(), (*volleyv1.Dependency).GetGivesRecords) {
-		return nil, &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old for a map over the rows of a job: upgrade them"}
+	if j.Spec.GetJobInputs() != nil || slices.ContainsFunc(j.Spec.GetDependsOn(), (*volleyv1.Dependency).GetGivesRecords) {
+		return nil, &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old for the rows or outputs of another job: upgrade them"}
 	}
 	if j.Data != nil {
 		j.Spec.Deferred.Records = nil

@@ -17,7 +17,7 @@ import (
 )
 
 // saveRows writes a line of JSON for each record or task of a job that has succeeded to a file in dir.
-func saveRows(ctx context.Context, c *client.Client, id, dir string) (path string, _ error) {
+func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs bool) (path string, _ error) {
 	d, err := c.Job(ctx, client.Ref{ID: id})
 	if err != nil {
 		return "", err
@@ -35,6 +35,9 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string) (path strin
 		}
 		if result.GetParams() == "" { // else the tasks of an array could not be told apart
 			result.Params = `{"task":` + strconv.FormatUint(result.GetIndex(), 10) + "}"
+		}
+		if withOutputs && result.GetParams() != "{}" {
+			result.Params = withOutputsDigest(result.GetParams(), result.GetFiles())
 		}
 		if _, err := w.Write(appendRow(w.AvailableBuffer(), result)); err != nil {
 			return "", err

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -72,7 +73,7 @@ func timesOf(j *state.Job) (started, stopped int64) {
 func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *reuse.Job {
 	facts := &reuse.Job{Spec: spec}
 	var upstream []*volleyv1.Upstream
-	for _, d := range spec.GetDependsOn() {
+	for n, d := range spec.GetDependsOn() {
 		job, index, isTask, ok := request.LookupJobInProject(st, who, d.GetJobId(), spec)
 		if !ok || d.GetJobId() == "" {
 			continue // a submit is refused, unless it is SEQUENTIAL
@@ -90,6 +91,7 @@ func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *r
 		if st.Job(job).IsDeferred() { // what it will reuse is not known yet
 			recorded.Digest = nil
 		}
+		dependency.GivesOnlyFiles = jobspec.GivesOnlyFiles(spec, n)
 		dependency.MadeRecords = !recorded.GetPending() && (d.GetGivesRecords() || hasWrittenRecords(st, st.Job(job), spec))
 		facts.Dependencies, upstream = append(facts.Dependencies, dependency), append(upstream, recorded)
 	}

@@ -65,6 +65,9 @@ func dropStale(ctx context.Context, eng request.Engine, p *plan, now *comparison
 func validTasks(ctx context.Context, eng request.Engine, now *comparison, j *earlierJob, tasks taskPairs, drop func(reason string, tasks *sharding.Set)) (*sharding.Set, error) {
 	valid := sharding.NewSet(sharding.Run{First: tasks.first, Count: tasks.count})
 	stale := j.verdict.Stale
+	if len(now.Spec.GetJobInputs().GetTasks()) > 0 && !j.verdict.Accepted {
+		stale = append(slices.Clip(stale), reuse.TasksWithOtherInputs(now.facts, j.facts, sharding.Run{First: tasks.first, Count: tasks.count}, tasks.fromFirst))
+	}
 	for _, d := range now.facts.Dependencies {
 		if d.PairsTasks && !j.verdict.Accepted {
 			unpaired, err := unpairedTasks(ctx, eng, d, j.facts, tasks)

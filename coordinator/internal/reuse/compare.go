@@ -57,6 +57,9 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 		if d, changed := j.changedDependency(now); changed {
 			v.Changes = append(v.Changes, DependencyChange(d, j.ID))
 		}
+		if !hasSameJobInputs(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) {
+			v.Changes = append(v.Changes, jobInputsChange(j.ID))
+		}
 		v.Same = len(v.Changes) == 0 && commandIdentity(j.Spec, now.Spec) == command
 		if as, ok := acceptedAs[j.ID]; ok && as.Same {
 			v = Verdict{Same: true, Accepted: true, Stale: as.Stale, OwnResultsOnly: as.OwnResultsOnly}

@@ -48,6 +48,8 @@ type Dependency struct {
 	PairsTasks, WholeJob bool
 	// MadeRecords says that the records of the new job, a map, are its rows or files that it has written.
 	MadeRecords bool
+	// GivesOnlyFiles says that the new job takes outputs of it, which count by their content, and nothing else.
+	GivesOnlyFiles bool
 	// Digest identifies the results; nil: not known any more.
 	Digest []byte
 	// Started and Stopped are those of that job. CompleteAt is when the last of the results was produced.
@@ -193,7 +195,7 @@ func (j *Job) changedDependency(now *Job) (Dependency, bool) {
 	recordsAreFinal := j.Spec.GetProvenance().GetRecordsAreFinal() && now.Spec.GetProvenance().GetRecordsAreFinal()
 	for _, d := range now.Dependencies {
 		countsByRecord := d.MadeRecords && recordsAreFinal
-		if !d.PairsTasks && !countsByRecord && !j.HadResultsOf(d) {
+		if !d.PairsTasks && !countsByRecord && !d.GivesOnlyFiles && !j.HadResultsOf(d) {
 			return d, true
 		}
 	}

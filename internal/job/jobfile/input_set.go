@@ -58,6 +58,9 @@ type inputSet struct {
 // addAllDeclared adds the elements of `inputs`; list may be nil.
 func (s *inputSet) addAllDeclared(ctx context.Context, list *node) error {
 	for i, it := range listItems(list) {
+		if isJobInput(it) {
+			continue
+		}
 		s.why = declaredPrefix + clip(it.text, 60)
 		if err := s.addDeclared(ctx, it, indexPath("inputs", i)); err != nil {
 			return err

@@ -195,8 +195,8 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
-		key: "inputs", typ: "list of paths",
-		doc:     "Files, directories and globs (`**` crosses directories, `{a,b}` gives alternatives), relative to the job file, that the tasks read. Each task gets its own copy at the same relative path, as it was at submit; a change runs all tasks again. Files that `command` or `run` names, and what they import and open, are found automatically: see docs/projects.md.",
+		key: "inputs", typ: "list of paths and jobs",
+		doc:     "Files, directories and globs (`**` crosses directories, `{a,b}` gives alternatives), relative to the job file, that the tasks read. Each task gets its own copy at the same relative path, as it was at submit; a change runs all tasks again. Files that `command` or `run` names, and what they import and open, are found automatically: see docs/projects.md. `{job: train, files: [model.pt]}` gives tasks the outputs of a job: see docs/pipelines.md.",
 		example: "inputs: [conf.yaml, lib, \"data/*.csv\"]", read: readInputs,
 	},
 	{
@@ -270,6 +270,9 @@ func readInputs(d *decoder, n *node, path string, _ jobSpec) {
 		return
 	}
 	for i, it := range items {
+		if isJobInput(it) {
+			continue // see readJobInputs
+		}
 		at := indexPath(path, i)
 		w, ok := d.text(it, at)
 		switch {

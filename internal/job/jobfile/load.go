@@ -118,6 +118,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	if !l.o.Register {
 		l.loadVariables(root)
+	} else if spec.GetJobInputs() != nil {
+		l.report.errorf(root.get("inputs"), "inputs", "submit the job file itself", "a definition cannot take the outputs of a job")
 	}
 	checkGPUVariables(l.report, spec, root)
 	resolveResultTable(l.report, spec, root)

@@ -21,11 +21,13 @@ type outputFilter struct {
 	claims *outputpaths.Claims
 	// globs are absolute, and also match the files of points that the job no longer has.
 	globs []string
+	// fromJobs are the globs of what tasks get from other jobs.
+	fromJobs []string
 }
 
 // newOutputFilter checks the outputs of a job whose points or records are known. data may be nil.
 func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, root *node, data *mapData, base string) outputFilter {
-	f := outputFilter{base: base}
+	f := outputFilter{base: base, fromJobs: jobInputGlobs(spec, base)}
 	if spec.GetOutputs() == nil || r.failed() {
 		return f
 	}
@@ -56,9 +58,9 @@ func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, roo
 	return f
 }
 
-// isOutput reports whether a task or record writes exactly this file.
+// isOutput reports whether a task or record writes exactly this file, or gets it from another job.
 func (f outputFilter) isOutput(abs string) bool {
-	return f.claims != nil && (f.claims.Has(abs) || f.claims.Has(strings.TrimPrefix(abs, f.base+"/")))
+	return provenance.Ignores(f.fromJobs, abs) || f.claims != nil && (f.claims.Has(abs) || f.claims.Has(strings.TrimPrefix(abs, f.base+"/")))
 }
 
 // looksLikeOutput is for files that nothing names, and that are only found in a folder.

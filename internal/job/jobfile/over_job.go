@@ -31,15 +31,20 @@ func addRecordsDependency(r *report, spec *volleyv1.JobSpec, root *node) {
 			r.errorf(e.key, "map."+key, "remove it", "map.%s is for files, and this map takes the rows of a job", key)
 		}
 	}
-	i := slices.IndexFunc(spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() == job.text })
-	if i < 0 {
-		i = len(spec.GetDependsOn())
-		spec.DependsOn = append(spec.DependsOn, &volleyv1.Dependency{JobId: job.text, Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE})
-	}
+	i := dependOn(spec, job.text)
 	spec.DependsOn[i].GivesRecords = true
 	if slices.ContainsFunc(spec.GetDependsOn(), pairsTasks) {
 		r.errorf(root.get("dependsOn"), "dependsOn", "depend on the whole job", "N_TO_N cannot be used in a map over the rows of a job: its tasks are only known when that job has ended")
 	}
+}
+
+// dependOn returns the position of a job among the dependencies, to which it is added if need be.
+func dependOn(spec *volleyv1.JobSpec, job string) int {
+	if i := slices.IndexFunc(spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() == job }); i >= 0 {
+		return i
+	}
+	spec.DependsOn = append(spec.DependsOn, &volleyv1.Dependency{JobId: job, Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE})
+	return len(spec.DependsOn) - 1
 }
 
 func pairsTasks(d *volleyv1.Dependency) bool {

@@ -61,6 +61,7 @@ func decodeFile(name string, root *node) (*File, error) {
 		c := specChecker{report: &d.report, root: root, spec: spec, hasUnknownKeys: d.unknownKeys > 0}
 		c.check()
 		addRecordsDependency(&d.report, spec, root)
+		readJobInputs(d, spec, root)
 	}
 	if d.failed() {
 		return nil, d.error()

@@ -36,6 +36,7 @@ func sections() []section {
 		{"multiNode.groups[]", "If several groups name a node, the last one applies.", rowsOf(groupFields)},
 		{"retry", "", rowsOf(retryFields)},
 		{"retry.rules[]", "All conditions of a rule must match. A pattern may end with `*`.", rowsOf(ruleFields)},
+		{"inputs[]", "", rowsOf(jobInputFields)},
 		{"dependsOn[]", "", rowsOf(dependencyFields)},
 		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},

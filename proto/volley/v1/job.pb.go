@@ -753,6 +753,8 @@ type JobSpec struct {
 	// own working directory under the same relative path, part of the
 	// identity of every point.
 	Inputs []*Input `protobuf:"bytes,17,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Not with `workdir`. Unset: tasks get no outputs of other jobs.
+	JobInputs *JobInputs `protobuf:"bytes,160,opt,name=job_inputs,json=jobInputs,proto3" json:"job_inputs,omitempty"`
 	// Unset: no files are kept with the results.
 	Outputs *Outputs `protobuf:"bytes,100,opt,name=outputs,proto3" json:"outputs,omitempty"`
 	// Arbitrary labels, for filters.
@@ -1022,6 +1024,13 @@ func (x *JobSpec) GetLayout() *ProjectLayout {
 func (x *JobSpec) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *JobSpec) GetJobInputs() *JobInputs {
+	if x != nil {
+		return x.JobInputs
 	}
 	return nil
 }
@@ -5821,7 +5830,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\x94\x0f\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xd0\x0f\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5853,7 +5862,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x126\n" +
 	"\x06layout\x18F \x01(\v2\x18.volley.v1.ProjectLayoutB\x04\x80\xd3\x18\bR\x06layout\x12(\n" +
-	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x122\n" +
+	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12:\n" +
+	"\n" +
+	"job_inputs\x18\xa0\x01 \x01(\v2\x14.volley.v1.JobInputsB\x04\x80\xd3\x18\bR\tjobInputs\x122\n" +
 	"\aoutputs\x18d \x01(\v2\x12.volley.v1.OutputsB\x04\x80\xd3\x18\bR\aoutputs\x12(\n" +
 	"\x06labels\x18\x12 \x03(\v2\x10.volley.v1.LabelR\x06labels\x122\n" +
 	"\tplacement\x18\x13 \x01(\v2\x14.volley.v1.PlacementR\tplacement\x123\n" +
@@ -6447,16 +6458,17 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Saving)(nil),           // 59: volley.v1.Saving
 	(*ResultTable)(nil),      // 60: volley.v1.ResultTable
 	(*Companion)(nil),        // 61: volley.v1.Companion
-	(*Outputs)(nil),          // 62: volley.v1.Outputs
-	(*LimitUse)(nil),         // 63: volley.v1.LimitUse
-	(*Container)(nil),        // 64: volley.v1.Container
-	(*Tag)(nil),              // 65: volley.v1.Tag
-	(*Provenance)(nil),       // 66: volley.v1.Provenance
-	(*StopRule)(nil),         // 67: volley.v1.StopRule
-	(*Grow)(nil),             // 68: volley.v1.Grow
-	(*ImageWait)(nil),        // 69: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 70: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 71: volley.v1.EarlyStop
+	(*JobInputs)(nil),        // 62: volley.v1.JobInputs
+	(*Outputs)(nil),          // 63: volley.v1.Outputs
+	(*LimitUse)(nil),         // 64: volley.v1.LimitUse
+	(*Container)(nil),        // 65: volley.v1.Container
+	(*Tag)(nil),              // 66: volley.v1.Tag
+	(*Provenance)(nil),       // 67: volley.v1.Provenance
+	(*StopRule)(nil),         // 68: volley.v1.StopRule
+	(*Grow)(nil),             // 69: volley.v1.Grow
+	(*ImageWait)(nil),        // 70: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 71: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 72: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6471,82 +6483,83 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	61, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
 	48, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
 	47, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	62, // 12: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	24, // 13: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 14: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 15: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	21, // 16: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	63, // 17: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 18: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 19: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 20: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	64, // 21: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 22: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	65, // 23: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 24: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	66, // 25: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	67, // 26: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	24, // 27: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	24, // 28: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 29: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 30: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	24, // 31: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 32: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 33: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	22, // 34: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	26, // 35: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	23, // 36: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	38, // 37: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	26, // 38: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	33, // 39: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 40: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	29, // 41: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	27, // 42: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	28, // 43: volley.v1.Table.cells:type_name -> volley.v1.Value
-	30, // 44: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	31, // 45: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	32, // 46: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	28, // 47: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 48: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 49: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 50: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	37, // 51: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	34, // 52: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 53: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	68, // 54: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	35, // 55: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	35, // 56: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	36, // 57: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	39, // 58: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	42, // 59: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 60: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 61: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	45, // 62: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 63: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 64: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 65: volley.v1.Job.state:type_name -> volley.v1.JobState
-	49, // 66: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	24, // 67: volley.v1.Job.labels:type_name -> volley.v1.Label
-	54, // 68: volley.v1.Job.best:type_name -> volley.v1.Best
-	46, // 69: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	53, // 70: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	52, // 71: volley.v1.Job.cost:type_name -> volley.v1.Money
-	51, // 72: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	69, // 73: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	65, // 74: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	56, // 75: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 76: volley.v1.Child.state:type_name -> volley.v1.JobState
-	55, // 77: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	70, // 78: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	59, // 79: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	58, // 80: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	71, // 81: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 82: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	83, // [83:83] is the sub-list for method output_type
-	83, // [83:83] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	62, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	63, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	24, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	21, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	64, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 19: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 20: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 21: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	65, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 23: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	66, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 25: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	67, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	68, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	24, // 28: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	24, // 29: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 30: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 31: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	24, // 32: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 33: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 34: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	22, // 35: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	26, // 36: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	23, // 37: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	38, // 38: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	26, // 39: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	33, // 40: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 41: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	29, // 42: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	27, // 43: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	28, // 44: volley.v1.Table.cells:type_name -> volley.v1.Value
+	30, // 45: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	31, // 46: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	32, // 47: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	28, // 48: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 49: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 50: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 51: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	37, // 52: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	34, // 53: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 54: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	69, // 55: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	35, // 56: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	35, // 57: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	36, // 58: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	39, // 59: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	42, // 60: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 61: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 62: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	45, // 63: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 64: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 65: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 66: volley.v1.Job.state:type_name -> volley.v1.JobState
+	49, // 67: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	24, // 68: volley.v1.Job.labels:type_name -> volley.v1.Label
+	54, // 69: volley.v1.Job.best:type_name -> volley.v1.Best
+	46, // 70: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	53, // 71: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	52, // 72: volley.v1.Job.cost:type_name -> volley.v1.Money
+	51, // 73: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	70, // 74: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	66, // 75: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	56, // 76: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 77: volley.v1.Child.state:type_name -> volley.v1.JobState
+	55, // 78: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	71, // 79: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	59, // 80: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	58, // 81: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	72, // 82: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 83: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6558,6 +6571,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
+	file_volley_v1_job_input_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_output_proto_init()

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/volley-batch/volley/client"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// chooseInputs fills in the files that the tasks of spec get from other jobs. A task whose file is missing fails by
+// itself; if that is so for all, it is an error.
+func chooseInputs(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec, dependencies []*volleyv1.Dependency) error {
+	inputs := spec.GetJobInputs()
+	for _, in := range inputs.GetSources() {
+		source, err := readInputSource(ctx, c, in, dependencies[in.GetDependency()].GetJobId())
+		if err != nil {
+			return err
+		}
+		paired, err := source.pairTasks(spec)
+		if err != nil {
+			return err
+		}
+		if paired != nil {
+			err = addTaskInputs(inputs, source, paired)
+		} else {
+			var files []*volleyv1.OutputFile
+			files, err = source.commonFiles()
+			inputs.Common = append(inputs.Common, files...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func addTaskInputs(inputs *volleyv1.JobInputs, source *inputSource, paired []*volleyv1.Child) (lastErr error) {
+	count := 0
+	for i, result := range paired {
+		if i == len(inputs.Tasks) {
+			inputs.Tasks = append(inputs.Tasks, &volleyv1.TaskInputs{})
+		}
+		files, err := source.filesOf(result)
+		if err != nil {
+			inputs.Tasks[i].Error, lastErr = err.Error(), err
+		}
+		inputs.Tasks[i].Files, count = append(inputs.Tasks[i].Files, files...), count+len(files)
+		if count > maxInputFiles {
+			return errTooManyInputs
+		}
+	}
+	if count > 0 {
+		return nil
+	}
+	return lastErr
+}
+
+// withOutputsDigest adds a field to the parameters of a row that changes with its outputs, since a record is known
+// by its fields.
+func withOutputsDigest(params string, files []*volleyv1.OutputFile) string {
+	h := sha256.New()
+	for _, f := range files {
+		fmt.Fprintf(h, "%q%x", f.GetName(), f.GetDigest())
+	}
+	return fmt.Sprintf(`%s,"outputsDigest":"%.8x"}`, params[:len(params)-1], h.Sum(nil))
+}
