@@ -247,7 +247,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
 		return nil, err
 	}
-	if err := c.checkKnowsWrittenValues(ctx, "submit job", s.Spec); err != nil {
+	if err := c.checkKnowsFormat8(ctx, "submit job", s.Spec); err != nil {
 		return nil, err
 	}
 	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
@@ -354,15 +354,15 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 	return err
 }
 
-// checkKnowsWrittenValues refuses a cluster that would leave formats as text, or lose the names of parameters.
-func (c *Client) checkKnowsWrittenValues(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
-	hasWrittenName := func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" }
-	if spec.GetResults() == nil && !spec.GetHasFormats() && !slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName) {
+// checkKnowsFormat8 refuses a cluster that would ignore a part of the job.
+func (c *Client) checkKnowsFormat8(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
+	feature := featureOfFormat8(spec)
+	if feature == "" {
 		return nil
 	}
 	info, err := c.ServerInfo(ctx)
-	if err == nil && !info.GetKnowsWrittenValues() {
-		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for `results`, for formats such as {index:03d}, and for names of parameters such as model.depth: upgrade them"}
+	if err == nil && !info.GetKnowsFormat8() {
+		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for " + feature + ": upgrade them"}
 	}
 	return err
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -281,7 +282,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	s.running.Go(func() { packer.run(run) })
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
-	judge := &earlystop.Judge{Engine: s.engine, Outputs: s.api.Outputs, Live: s.dispatch.Histories(), Log: c.Logger}
+	judge := &earlystop.Judge{Engine: s.engine, Outputs: jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil), Live: s.dispatch.Histories(), Log: c.Logger}
 	s.running.Go(func() { judge.Run(run) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
@@ -677,7 +678,7 @@ func (s *Server) addServerInfo(out *volleyv1.GetServerInfoResponse) {
 				out.KnowsRecords = false
 			}
 			if m.Formats.Max != 0 && m.Formats.Max < state.FormatWrittenValues {
-				out.KnowsWrittenValues = false
+				out.KnowsFormat8 = false
 			}
 		}
 	}

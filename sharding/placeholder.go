@@ -190,9 +190,9 @@ func hasWrittenNameOrNull(p *volleyv1.Param) bool {
 	return p.GetWrittenName() != "" || slices.ContainsFunc(p.GetChoices().GetValues(), isNull)
 }
 
-// NeedsWrittenValues reports whether a worker without Hello.knows_written_values would give the
-// tasks of a job other arguments or variables.
-func NeedsWrittenValues(spec *volleyv1.JobSpec) bool {
+// NeedsFormat8 reports whether a worker without Hello.knows_format8 would ignore something that the
+// tasks of a job need.
+func NeedsFormat8(spec *volleyv1.JobSpec) bool {
 	return spec.GetHasFormats() || spec.GetSlurmEnv() || spec.GetSpace().GetMap().GetData().GetWrittenNumbers() ||
 		spec.GetResults() != nil || spec.GetCompanion() != nil ||
 		spec.GetStop() != nil || spec.GetMetric().GetPattern() != "" ||

@@ -230,11 +230,11 @@ func (c *connector) hello() *volleyv1.Hello {
 	defer c.reports.flushMu.Unlock()
 	c.reports.cutReports()
 	h := &volleyv1.Hello{
-		KnowsRecords:       true,
-		KnowsQueuedLeases:  true,
-		KnowsAwsJobs:       true,
-		KnowsWrittenValues: true,
-		KnowsGpuNumbers:    c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),
+		KnowsRecords:      true,
+		KnowsQueuedLeases: true,
+		KnowsAwsJobs:      true,
+		KnowsFormat8:      true,
+		KnowsGpuNumbers:   c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),
 
 		NodeId:   c.dir.nodeID,
 		Name:     c.cfg.Name,

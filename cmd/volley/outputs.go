@@ -70,5 +70,5 @@ func outputNames(c *volleyv1.Child) string {
 	for _, f := range c.GetFiles() {
 		names = append(names, fmt.Sprintf("%s (%s)", render.Clean(f.GetName()), render.Bytes(f.GetSize())))
 	}
-	return firstNames(names)
+	return render.FirstNames(names)
 }

@@ -125,7 +125,7 @@ func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 		fmt.Fprintf(w, "and %d more: -o json lists all\n", more)
 	}
 	if len(l.LeftOut) > 0 {
-		fmt.Fprintf(w, "left out by .gitignore and .volleyignore: %s; to include one, name it in `inputs`\n", firstNames(l.LeftOut))
+		fmt.Fprintf(w, "left out by .gitignore and .volleyignore: %s; to include one, name it in `inputs`\n", render.FirstNames(l.LeftOut))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
 		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsRecords)
-		out.KnowsWrittenValues = state.MaxFormat() >= state.FormatWrittenValues && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsWrittenValues)
+		out.KnowsFormat8 = state.MaxFormat() >= state.FormatWrittenValues && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsFormat8)
 	})
 	if s.info != nil {
 		s.info(out)

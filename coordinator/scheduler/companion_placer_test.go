@@ -15,7 +15,7 @@ import (
 
 func addNodeForCompanions(c *cluster, name string) {
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-		NodeId: name, Name: name, Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 1000}, KnowsWrittenValues: true,
+		NodeId: name, Name: name, Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 1000}, KnowsFormat8: true,
 	}}}})
 }
 

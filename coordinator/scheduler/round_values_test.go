@@ -20,7 +20,7 @@ func TestOldWorkersGetNoFormats(t *testing.T) {
 		if r := Explain(c.st, c.st.Job(job), nil); r.GetRemedy() != "upgrade volley on the workers" {
 			t.Errorf("why: %v", r)
 		}
-		c.must(hello(&volleyv1.Hello{NodeId: "old", Name: "old", Epoch: 2, KnowsWrittenValues: true, Capacity: capacity}))
+		c.must(hello(&volleyv1.Hello{NodeId: "old", Name: "old", Epoch: 2, KnowsFormat8: true, Capacity: capacity}))
 		c.want(false, "old: job 1 attempt 1 lease 1 parallel 1 [0 1]")
 	}
 }

@@ -115,7 +115,7 @@ func sharingSeed(f *testing.F, s *State) []byte {
 	keep := func(op *journalv1.KeepRoom) { add(&journalv1.Entry{Op: &journalv1.Entry_KeepRoom{KeepRoom: op}}) }
 
 	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-		NodeId: "shared", Name: "shared", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000}, KnowsQueuedLeases: true, KnowsWrittenValues: true,
+		NodeId: "shared", Name: "shared", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000}, KnowsQueuedLeases: true, KnowsFormat8: true,
 	}}}})
 	worker := s.WorkerByNode("shared")
 	add(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 10}}}})

@@ -223,7 +223,7 @@ func TestMultiNodeJobs(t *testing.T) {
 		epochs := map[string]uint64{}
 		hello := func(n string, held ...*volleyv1.HeldLease) {
 			if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-				NodeId: n, Name: n, Epoch: epochs[n], LastSeq: g.seqs[n], Capacity: &volleyv1.Resources{CpuMilli: 4000}, Held: held, KnowsWrittenValues: true,
+				NodeId: n, Name: n, Epoch: epochs[n], LastSeq: g.seqs[n], Capacity: &volleyv1.Resources{CpuMilli: 4000}, Held: held, KnowsFormat8: true,
 			}}}}); err != nil {
 				t.Fatal(err)
 			}

@@ -22,8 +22,8 @@ type Place struct {
 	gpuNumbers bool
 	// aws: only workers that know JobSpec.aws.
 	aws bool
-	// writtenValues: only workers with Hello.knows_written_values.
-	writtenValues bool
+	// needsFormat8: only workers with Hello.knows_format8.
+	needsFormat8 bool
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -49,7 +49,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 		aws:        spec.GetAws() != nil,
 		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
-	place.writtenValues = sharding.NeedsWrittenValues(spec)
+	place.needsFormat8 = sharding.NeedsFormat8(spec)
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
 	if p.GetPool() != "" || p.GetZone() != "" || len(p.GetLabels()) > 0 {
@@ -80,7 +80,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	if place.aws {
 		parts = append(parts, "aws")
 	}
-	if place.writtenValues {
+	if place.needsFormat8 {
 		parts = append(parts, "written values")
 	}
 	if place.image = newImageNeeds(spec); place.image != nil {
@@ -129,7 +129,7 @@ func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w
 
 func (p *Place) isTooOld(w *Worker) bool {
 	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() ||
-		p.writtenValues && !w.Hello.GetKnowsWrittenValues() ||
+		p.needsFormat8 && !w.Hello.GetKnowsFormat8() ||
 		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
 }
 

@@ -267,7 +267,7 @@ func (a args) hello(s *script) *volleyv1.Hello {
 	}
 	a.devices(h)
 	h.Machine, h.KnowsRecords = a.machine(), a.flag("records")
-	h.KnowsWrittenValues = h.KnowsWrittenValues || a.flag("grow")
+	h.KnowsFormat8 = h.KnowsFormat8 || a.flag("grow")
 	for _, w := range a.pos {
 		v, ok := strings.CutPrefix(w, "held=")
 		if !ok {

@@ -43,7 +43,7 @@ func TestHistoriesAndEarlyStops(t *testing.T) {
 		}}}})
 	}
 	apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
-		NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 64_000}, KnowsWrittenValues: true,
+		NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 64_000}, KnowsFormat8: true,
 	}}}})
 	submit()
 	grant(1, 0, 3)

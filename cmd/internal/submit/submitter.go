@@ -91,7 +91,7 @@ func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings [
 	if err != nil {
 		return nil, err
 	}
-	if isOwner := s.Embedded != nil && s.Embedded.IsOwner(); !isOwner && !info.GetKnowsWrittenValues() {
+	if isOwner := s.Embedded != nil && s.Embedded.IsOwner(); !isOwner && !info.GetKnowsFormat8() {
 		return finishForOlderCluster(ctx, s.Client, j)
 	}
 	if slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return s.prepared[jobOf(d)] != nil }) {
@@ -136,7 +136,7 @@ func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) []string {
 // fitToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where
 // that is impossible, the refusal or the wait of the job says what to upgrade.
 func (s *Submitter) fitToCluster(ctx context.Context, j *Job) (warnings []string, _ error) {
-	if j.Data == nil && !sharding.NeedsWrittenValues(j.Spec) || s.Embedded != nil && s.Embedded.IsOwner() {
+	if j.Data == nil && !sharding.NeedsFormat8(j.Spec) || s.Embedded != nil && s.Embedded.IsOwner() {
 		return nil, nil
 	}
 	info, err := s.Client.ServerInfo(ctx)
@@ -144,11 +144,11 @@ func (s *Submitter) fitToCluster(ctx context.Context, j *Job) (warnings []string
 		return nil, err
 	}
 	const older = "warning: a coordinator or all workers run an older volley"
-	if j.Spec.GetSlurmEnv() && !info.GetKnowsWrittenValues() {
+	if j.Spec.GetSlurmEnv() && !info.GetKnowsFormat8() {
 		j.Spec.SlurmEnv = false
 		warnings = append(warnings, older+": until their upgrade, the script gets none of Slurm's variables but those in `env`")
 	}
-	if data := j.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsWrittenValues() {
+	if data := j.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsFormat8() {
 		data.WrittenNumbers = false
 		warnings = append(warnings, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0; after it, --fresh runs them again")
 	}

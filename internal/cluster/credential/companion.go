@@ -20,6 +20,7 @@ var companionMethods = []string{
 	volleyv1.ClusterService_GetServerInfo_FullMethodName,
 	volleyv1.JobService_DescribeJobs_FullMethodName,
 	volleyv1.JobService_ListResults_FullMethodName,
+	volleyv1.JobService_SubmitJob_FullMethodName, // only to complete the job that it serves
 	volleyv1.BlobService_FindMissingBlobs_FullMethodName,
 	volleyv1.BlobService_PutBlob_FullMethodName,
 	volleyv1.BlobService_GetBlob_FullMethodName,

@@ -4970,11 +4970,11 @@ type GetServerInfoResponse struct {
 	// It knows JobSpec.group, JobSpec.shared and the groups of tokens, which an
 	// older coordinator ignores.
 	KnowsGroups bool `protobuf:"varint,24,opt,name=knows_groups,json=knowsGroups,proto3" json:"knows_groups,omitempty"`
-	// Jobs that need Hello.knows_written_values can run. False: a coordinator, or
+	// Jobs that need Hello.knows_format8 can run. False: a coordinator, or
 	// every connected worker, is older and would ignore what they need.
-	KnowsWrittenValues bool `protobuf:"varint,40,opt,name=knows_written_values,json=knowsWrittenValues,proto3" json:"knows_written_values,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	KnowsFormat8  bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -5091,9 +5091,9 @@ func (x *GetServerInfoResponse) GetKnowsGroups() bool {
 	return false
 }
 
-func (x *GetServerInfoResponse) GetKnowsWrittenValues() bool {
+func (x *GetServerInfoResponse) GetKnowsFormat8() bool {
 	if x != nil {
-		return x.KnowsWrittenValues
+		return x.KnowsFormat8
 	}
 	return false
 }
@@ -5942,7 +5942,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xd8\x03\n" +
+	"\x14GetServerInfoRequest\"\xcb\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -5957,8 +5957,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fcoordinators\x18\x15 \x03(\tR\fcoordinators\x12#\n" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12!\n" +
 	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\x12!\n" +
-	"\fknows_groups\x18\x18 \x01(\bR\vknowsGroups\x120\n" +
-	"\x14knows_written_values\x18( \x01(\bR\x12knowsWrittenValues\"\xcc\x01\n" +
+	"\fknows_groups\x18\x18 \x01(\bR\vknowsGroups\x12#\n" +
+	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +

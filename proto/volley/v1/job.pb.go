@@ -735,11 +735,11 @@ type JobSpec struct {
 	FindsOpened bool `protobuf:"varint,32,opt,name=finds_opened,json=findsOpened,proto3" json:"finds_opened,omitempty"`
 	// Must be set if a placeholder has a format. That is written
 	// `{param!:03d}`, with Python's format specification after the colon; a job
-	// file has `{param:03d}`, which is text here. Needs Hello.knows_written_values.
+	// file has `{param:03d}`, which is text here. Needs Hello.knows_format8.
 	HasFormats bool `protobuf:"varint,50,opt,name=has_formats,json=hasFormats,proto3" json:"has_formats,omitempty"`
 	// The command runs a script for Slurm, and tasks get the variables that sbatch
 	// sets. Not part of the identity of a point. Not with `multi_node`, which has
-	// its own. Needs Hello.knows_written_values.
+	// its own. Needs Hello.knows_format8.
 	SlurmEnv bool `protobuf:"varint,51,opt,name=slurm_env,json=slurmEnv,proto3" json:"slurm_env,omitempty"`
 	// Absolute working directory of all tasks. It is part of the identity of
 	// every point, because the tasks leave their work there. Empty: every attempt
@@ -1966,7 +1966,7 @@ func (x *MultiNode) GetHoldMs() int64 {
 
 // SweepPoint marks a point job: the multi-node job that the coordinator makes for
 // one task of a sweep with `multi_node`. It is not listed, and is rerun and
-// deleted with its sweep. Needs Hello.knows_written_values.
+// deleted with its sweep. Needs Hello.knows_format8.
 type SweepPoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sweep's job and task. The checkpoints of the ranks are that task's.
@@ -2649,7 +2649,7 @@ type Param struct {
 	When string `protobuf:"bytes,6,opt,name=when,proto3" json:"when,omitempty"`
 	// The name in the job file, such as "model.depth", as in Table.headers: `name`
 	// is then its alias. Empty: they are the same. Needs
-	// Hello.knows_written_values.
+	// Hello.knows_format8.
 	WrittenName   string `protobuf:"bytes,7,opt,name=written_name,json=writtenName,proto3" json:"written_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3160,7 +3160,7 @@ type DataSet struct {
 	// they can. Empty: there is none.
 	SharedPath string `protobuf:"bytes,11,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
 	// Tasks get numbers of records as parameters that an older worker would write
-	// in another way, such as 1 for 1.0. Needs Hello.knows_written_values.
+	// in another way, such as 1 for 1.0. Needs Hello.knows_format8.
 	WrittenNumbers bool `protobuf:"varint,20,opt,name=written_numbers,json=writtenNumbers,proto3" json:"written_numbers,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -22,7 +22,7 @@ const (
 )
 
 // Outputs names the files that are kept with each result. Both fields have
-// placeholders as JobSpec.command does. Needs Hello.knows_written_values.
+// placeholders as JobSpec.command does. Needs Hello.knows_format8.
 type Outputs struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 files, folders or globs below the directory in which a task starts.

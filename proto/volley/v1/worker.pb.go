@@ -1326,12 +1326,11 @@ type Hello struct {
 	// It knows JobSpec.aws. Other workers get no tasks of such jobs. A coordinator
 	// that does not know this field keeps it.
 	KnowsAwsJobs bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
-	// It knows JobSpec.has_formats, JobSpec.slurm_env, Param.written_name and
-	// DataSet.written_numbers. Other workers get no tasks of jobs with these. A
-	// coordinator that does not know this field keeps it.
-	KnowsWrittenValues bool `protobuf:"varint,40,opt,name=knows_written_values,json=knowsWrittenValues,proto3" json:"knows_written_values,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// It knows the fields with since_format 8. Other workers get no tasks of jobs
+	// that need one. A coordinator that does not know this field keeps it.
+	KnowsFormat8  bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1511,9 +1510,9 @@ func (x *Hello) GetKnowsAwsJobs() bool {
 	return false
 }
 
-func (x *Hello) GetKnowsWrittenValues() bool {
+func (x *Hello) GetKnowsFormat8() bool {
 	if x != nil {
-		return x.KnowsWrittenValues
+		return x.KnowsFormat8
 	}
 	return false
 }
@@ -3955,7 +3954,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x84\x06\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xf7\x05\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3978,8 +3977,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
 	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
 	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
-	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x120\n" +
-	"\x14knows_written_values\x18( \x01(\bR\x12knowsWrittenValues\"|\n" +
+	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x12#\n" +
+	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +

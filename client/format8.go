@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package client
+
+import (
+	"slices"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// featureOfFormat8 names, for users, something in a job that a cluster without knows_format8 would ignore; empty: nothing.
+func featureOfFormat8(spec *volleyv1.JobSpec) string {
+	hasWrittenName := func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" }
+	switch {
+	case spec.GetOutputs() != nil:
+		return "`outputs`"
+	case spec.GetResults() != nil:
+		return "`results`"
+	case spec.GetStop() != nil:
+		return "`stop`"
+	case spec.GetMetric().GetPattern() != "":
+		return "`metric.pattern`"
+	case spec.GetMaxFailures() != nil:
+		return "`maxFailures`"
+	case spec.GetSpace().GetMap().GetGrow() != nil:
+		return "`map.grow`"
+	case spec.GetJobInputs() != nil, spec.GetDeferred() != nil:
+		return "a job that takes the results of another"
+	case spec.GetHasFormats():
+		return "formats such as {index:03d}, and for {args}"
+	case slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName):
+		return "names of parameters such as model.depth"
+	}
+	return ""
+}
