@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -325,11 +324,7 @@ func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 		Conn: direct, Secret: func(k *volleyv1.AwsKey) (string, error) { return auth.AwsSecret(secrets, k) }, BadSignature: s.awsKeys.RecordBadSignature,
 	})
 	s.running.Go(func() {
-		s.http.serve(ctx, metrics, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			ctx, giveBack := api.LendMemory(r.Context())
-			endpoint.ServeHTTP(w, r.WithContext(ctx))
-			giveBack() // the endpoint keeps nothing of what directConn returns
-		}))
+		s.http.serve(ctx, metrics, endpoint)
 		_ = conn.Close() // fails only if it is closed
 	})
 	return nil

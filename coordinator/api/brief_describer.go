@@ -15,7 +15,7 @@ import (
 )
 
 // briefDescriber serves DescribeJobs with `brief`. Clients of AWS Batch poll with it all the time, so it reads
-// through Engine.ViewJobs, and allocates the messages of all tasks together.
+// through Engine.ViewJobs.
 type briefDescriber struct {
 	engine       Engine
 	images       *dispatch.Images
@@ -59,12 +59,12 @@ type describedJob struct {
 func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
 	ids, numbers := parseBriefIDs(req.GetJobIds())
 	out := &volleyv1.DescribeJobsResponse{Jobs: make([]*volleyv1.JobDetail, 0, len(ids)), Positions: make([]uint32, 0, len(ids))}
-	memory, described, who := briefMemoryFor(ctx, len(ids)), make([]describedJob, len(numbers)), request.RightsOf(ctx)
+	described, who := make([]describedJob, len(numbers)), request.RightsOf(ctx)
 	var hidden []int // in out.Jobs
 	var waiting []explanationKey
 	if err := bd.engine.ViewJobs(ctx, numbers, func(jobs []*state.BriefJob) {
-		for n, id := range ids {
-			j, job, d := jobs[id.job], &described[id.job], &memory.details[n]
+		for _, id := range ids {
+			j, job, d := jobs[id.job], &described[id.job], &volleyv1.JobDetail{}
 			if j == nil || id.task && (id.index >= j.Size || id.rank && j.MultiNode() == nil) {
 				continue
 			}
@@ -78,7 +78,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 				job.seen, job.key = true, explanationKey{j.ID, d.Job.GetState(), d.Job.GetHidden()}
 			}
 			if id.task || !j.Array && j.MultiNode() == nil {
-				d.Child = j.Task(id.index, &memory.tasks, len(ids)-n)
+				d.Child = j.DescribeTask(id.index)
 			}
 			if req.GetWithExplanations() && !job.waits && isWaiting(d, job.key.state) {
 				job.waits, waiting = true, append(waiting, job.key)

@@ -48,7 +48,7 @@ func TestDescribeBriefly(t *testing.T) {
 	}
 }
 
-// TestPollsAnswerAsViewsDo: neither copies of jobs nor reused memory change an answer.
+// TestPollsAnswerAsViewsDo: copies of jobs change no answer.
 func TestPollsAnswerAsViewsDo(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
@@ -60,21 +60,15 @@ func TestPollsAnswerAsViewsDo(t *testing.T) {
 	requests := [][]string{{"2", "1:1", "1"}, {"1:0", "1:2"}, {"1", "1:2", "1:1", "2"}}
 	var want []*volleyv1.DescribeJobsResponse
 	for n := range 4 * len(requests) {
-		ctx, giveBack := LendMemory(c.Ctx)
-		describe := func(ids []string) *volleyv1.DescribeJobsResponse {
-			r, err := c.api.jobs.DescribeJobs(ctx, &volleyv1.DescribeJobsRequest{JobIds: ids, Brief: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return r
+		got, err := c.api.jobs.DescribeJobs(c.Ctx, &volleyv1.DescribeJobsRequest{JobIds: requests[n%len(requests)], Brief: true})
+		if err != nil {
+			t.Fatal(err)
 		}
-		got := describe(requests[n%len(requests)])
 		if n < len(requests) {
 			want = append(want, proto.CloneOf(got))
-		} else if describe([]string{"1:2"}); !proto.Equal(got, want[n%len(requests)]) {
+		} else if !proto.Equal(got, want[n%len(requests)]) {
 			t.Errorf("poll %d gives %v, want %v", n, got, want[n%len(requests)])
 		}
-		giveBack()
 	}
 	if _, err := c.CancelJob(c.Ctx, &volleyv1.CancelJobRequest{JobId: "1:2"}); err != nil {
 		t.Fatal(err)

@@ -67,7 +67,6 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response, err := e.authenticateAndInvoke(r, &sig, requestID)
 		if err == nil {
 			p.write(w, http.StatusOK, response)
-			reuseResponse(response)
 			return
 		}
 		refusal = toError(err)

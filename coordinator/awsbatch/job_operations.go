@@ -56,7 +56,7 @@ func (o *jobOperations) describeJobs(ctx context.Context, call *Call, body []byt
 	if err != nil {
 		return nil, err
 	}
-	return append(appendList(append(newResponseBuffer(), `{"jobs":`...), views, newJobWriter(call).appendDetail), '}'), nil
+	return append(appendList([]byte(`{"jobs":`), views, newJobWriter(call).appendDetail), '}'), nil
 }
 
 type stopJobRequest struct {

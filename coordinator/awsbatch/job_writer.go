@@ -25,7 +25,6 @@ type jobWriter struct {
 	// task's id (":3", "#1" or empty), and the run that was described last.
 	id, task []byte
 	run      containerRun
-	times    timeFormatter
 	reasons  lastEscaped
 }
 
@@ -99,7 +98,7 @@ func (w *jobWriter) beginJob(v jobView) {
 func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
 	w.beginJob(v)
 	b = w.appendIdentity(w.appendStatus(b, v), v.job)
-	b = w.times.appendTime(b, `,"scheduledAt":`, scheduledAt(v))
+	b = appendTime(b, `,"scheduledAt":`, scheduledAt(v))
 	if !v.job.GetHidden() {
 		b = append(strconv.AppendFloat(append(b, `,"capacityUsage":[{"capacityUnit":"`+vcpuUnit+`","quantity":`...), configuredVCPUs(v), 'f', -1, 64), "}]"...)
 	}
@@ -140,8 +139,8 @@ func (w *jobWriter) appendStatus(b []byte, v jobView) []byte {
 	if reason := v.statusReason(); reason != "" {
 		b = appendJoined(b, `,"statusReason":`, "", w.reasons.escape(reason))
 	}
-	b = w.times.appendTime(b, `,"startedAt":`, v.startedAt())
-	b = w.times.appendTime(b, `,"stoppedAt":`, v.stoppedAt())
+	b = appendTime(b, `,"startedAt":`, v.startedAt())
+	b = appendTime(b, `,"stoppedAt":`, v.stoppedAt())
 	if v.isCancelled() {
 		b = append(b, `,"isCancelled":true`...)
 	}
@@ -252,8 +251,8 @@ func (w *jobWriter) describeRun(job *describedJob, c *containerTemplate, a *voll
 // not know those look there.
 func (w *jobWriter) appendAttempt(b []byte, c *containerTemplate, run *containerRun) []byte {
 	b = appendJoined(b, `{"statusReason":`, "", w.reasons.escape(run.attempt.GetStatusReason()))
-	b = w.times.appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
-	b = w.times.appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
+	b = appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
+	b = appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
 	b = append(append(append(append(b, `,"container":{`...), run.outcome...), run.place...), '}')
 	if c.ecsTask != nil {
 		b = append(append(appendString(b, `,"taskProperties":[{"containers":[{"name":`, c.name), ','), run.outcome...)

@@ -51,6 +51,14 @@ func appendInt[N int32 | int64 | uint64](b []byte, key string, value N) []byte {
 	return strconv.AppendInt(append(b, key...), int64(value), 10)
 }
 
+// appendTime appends Unix milliseconds, unless they are 0.
+func appendTime(b []byte, key string, at int64) []byte {
+	if at == 0 {
+		return b
+	}
+	return appendInt(b, key, at)
+}
+
 // appendValue appends a value by reflection, unless it is null or cannot be marshaled.
 func appendValue(b []byte, key string, value any) []byte {
 	text, err := json.Marshal(value)

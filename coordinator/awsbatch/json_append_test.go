@@ -3,7 +3,6 @@
 package awsbatch
 
 import (
-	"strconv"
 	"testing"
 )
 
@@ -18,16 +17,6 @@ func TestEveryByteThatNeedsEscaping(t *testing.T) {
 					t.Errorf("%q needs escaping: %v, want %v", text, !want, want)
 				}
 			}
-		}
-	}
-}
-
-func TestTimesAreWrittenAsNumbers(t *testing.T) {
-	t.Parallel()
-	var f timeFormatter
-	for _, at := range []int64{1_800_000_009_999, 1_800_000_000_001, 1_800_000_010_000, 9999, 10_000, -20_000, 1_800_000_010_203} {
-		if got := string(f.appendTime(nil, "", at)); got != strconv.FormatInt(at, 10) {
-			t.Errorf("%d is written as %s", at, got)
 		}
 	}
 }

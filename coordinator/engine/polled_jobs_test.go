@@ -162,7 +162,7 @@ func TestPollsBesideChanges(t *testing.T) {
 		e, _, stop := start(t, false)
 		poll := func() (s volleyv1.JobState) {
 			if err := e.ViewJobs(t.Context(), []uint64{1}, func(jobs []*state.BriefJob) {
-				jobs[0].Task(0, &state.TaskArena{}, 1)
+				jobs[0].DescribeTask(0)
 				s = jobs[0].Proto().GetState()
 			}); err != nil {
 				t.Error(err)

@@ -60,12 +60,11 @@ func (c *copyChecker) afterApply(s *state.State, e *journalv1.Entry) error {
 }
 
 func (c *copyChecker) compare(s *state.State, outdated bool) error {
-	var arena state.TaskArena
 	for _, want := range c.said {
 		if !outdated {
 			want = briefTask(s, c.job.ID, want.GetIndex())
 		}
-		if got := c.job.Task(want.GetIndex(), &arena, len(c.said)); !proto.Equal(got, want) {
+		if got := c.job.DescribeTask(want.GetIndex()); !proto.Equal(got, want) {
 			return fmt.Errorf("the copy of job %d has the task %v, want %v", c.job.ID, got, want)
 		}
 	}

@@ -59,26 +59,22 @@ func (b *BriefJob) nodeName(worker uint32) string {
 	return ""
 }
 
-// Task is State.Task without output, metric, checkpoint and the use of GPUs. expected is how many tasks the arena
-// may yet be asked for.
-func (b *BriefJob) Task(i uint64, arena *TaskArena, expected int) *volleyv1.Child {
+// DescribeTask is State.Task without output, metric, checkpoint and the use of GPUs.
+func (b *BriefJob) DescribeTask(i uint64) *volleyv1.Child {
 	c, r := b.recordOf(i)
-	p := nextOf(&arena.children, expected)
-	p.Index, p.State, p.StatusReason = i, b.taskState(i, &r, b), b.taskStatusReason(i, &r)
+	p := &volleyv1.Child{Index: i, State: b.taskState(i, &r, b), StatusReason: b.taskStatusReason(i, &r)}
 	p.Terminated = b.isTaskTerminated(i, p.GetStatusReason())
 	if c == nil || r.phase() == phaseNone {
 		return p
 	}
 	add := func(r *record) {
-		m := nextOf(&arena.attempts, expected)
-		b.fillAttempt(&m.attempt, r)
-		if m.attempt.Node = b.nodeName(r.worker); r.exit != noExit {
-			m.exitCode, m.attempt.ExitCode = int32(r.exit), &m.exitCode
+		a := &volleyv1.Attempt{}
+		b.fillAttempt(a, r)
+		a.Node = b.nodeName(r.worker)
+		if r.exit != noExit {
+			a.ExitCode = new(int32(r.exit))
 		}
-		if p.Attempts == nil {
-			p.Attempts = m.list[:0]
-		}
-		p.Attempts = append(p.Attempts, &m.attempt)
+		p.Attempts = append(p.Attempts, a)
 	}
 	earlier := c.history[uint16(i&(chunkLen-1))]
 	for n := range earlier {
