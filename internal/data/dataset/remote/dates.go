@@ -4,8 +4,9 @@ package remote
 
 import (
 	"context"
+	"io"
+	"net/http"
 	"strings"
-	"time"
 
 	"github.com/aws/smithy-go/middleware"
 	smithytime "github.com/aws/smithy-go/time"
@@ -29,20 +30,35 @@ func addOddDateRemover(stack *middleware.Stack) error {
 		}), middleware.After)
 }
 
-// parseListedDate returns nil for an odd date.
-func parseListedDate(text string) *time.Time {
-	date, err := smithytime.ParseDateTime(text)
-	if err != nil {
-		return nil
-	}
-	return &date
+// addListedDateRemover is an option for ListObjectsV2. It removes such dates from the entries. It must be followed by
+// s3store.RequireWholeListing, which reads and closes the body.
+func addListedDateRemover(stack *middleware.Stack) error {
+	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("RemoveOddListedDates",
+		func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+			out, metadata, err := next.HandleDeserialize(ctx, in)
+			answer, ok := out.RawResponse.(*smithyhttp.Response)
+			if err != nil || !ok || answer.StatusCode != http.StatusOK {
+				return out, metadata, err
+			}
+			page, err := io.ReadAll(answer.Body)
+			answer.Body = io.NopCloser(strings.NewReader(withoutOddDates(string(page))))
+			return out, metadata, err
+		}), middleware.After)
 }
 
-// withoutOddDate returns an entry of a listing that the SDK's decoder accepts, as far as its date goes.
-func withoutOddDate(entry string) string {
-	before, after, _ := strings.Cut(entry, "<LastModified>")
-	if text, after, ok := strings.Cut(after, "</LastModified>"); ok && parseListedDate(text) == nil {
-		return before + after
+func withoutOddDates(page string) string {
+	if strings.Contains(page, "<!") { // in a comment or CDATA, a tag is none
+		return page
 	}
-	return entry
+	const begin, end = "<LastModified>", "</LastModified>"
+	var kept strings.Builder
+	for part := range strings.SplitAfterSeq(page, end) {
+		before, date, found := strings.Cut(part, begin)
+		date, closed := strings.CutSuffix(date, end)
+		if _, err := smithytime.ParseDateTime(date); found && closed && err != nil {
+			part = before
+		}
+		kept.WriteString(part)
+	}
+	return kept.String()
 }

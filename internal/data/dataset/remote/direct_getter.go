@@ -16,9 +16,13 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/encoding/httpbinding"
 )
+
+// emptySHA256 is the hash of a request without a body.
+const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 // directGetter gets whole objects of one bucket without the SDK's middleware, which is built anew for each
 // request and costs more CPU time than a small object's transfer. It repeats a request that the SDK has made
@@ -28,7 +32,8 @@ type directGetter struct {
 	bucketURL   url.URL     // Path and RawPath end with the slash before the key
 	host        string      // as the SDK has signed it: without a port that is the default
 	header      http.Header // what all requests have
-	signer      *getSigner  // nil: requests are not signed
+	signer      *v4.Signer  // nil: requests are not signed
+	region      string
 	credentials aws.CredentialsProvider
 	clockSkew   time.Duration // how far the server's clock is ahead
 
@@ -46,11 +51,10 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 	}
 	options := api.Options()
 	g := &directGetter{
-		client: clientLike(options.HTTPClient, sent), credentials: options.Credentials, header: http.Header{},
+		client: options.HTTPClient, credentials: options.Credentials, header: http.Header{},
 		bucketURL: url.URL{Scheme: sent.URL.Scheme, Host: sent.URL.Host, Path: strings.TrimSuffix(sent.URL.Path, key), RawPath: escaped},
 	}
 	g.host = cmp.Or(sent.Host, sent.URL.Host)
-	g.header.Set("Accept-Encoding", "identity")
 	for _, name := range [...]string{"User-Agent", checksumMode} {
 		if value := sent.Header.Get(name); value != "" {
 			g.header.Set(name, value)
@@ -66,7 +70,8 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 	if !ok || !strings.HasPrefix(scope, "AWS4-HMAC-SHA256 ") {
 		return nil
 	}
-	g.signer = &getSigner{region: scope[strings.LastIndexByte(scope, '/')+1:]}
+	g.signer = v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
+	g.region = scope[strings.LastIndexByte(scope, '/')+1:]
 	g.header.Set("X-Amz-Content-Sha256", emptySHA256)
 	return g
 }
@@ -143,7 +148,10 @@ func (g *directGetter) send(ctx context.Context, key, etag string, byETag bool) 
 		if err != nil {
 			return nil, err
 		}
-		g.signer.addSignature(request, credentials, time.Now().Add(g.clockSkew))
+		if err := g.signer.SignHTTP(ctx, credentials, request, emptySHA256, "s3", g.region, time.Now().Add(g.clockSkew)); err != nil {
+			return nil, err
+		}
 	}
+	request.Header.Set("Accept-Encoding", "identity") // not signed: see s3store.AdaptToEndpoint
 	return g.client.Do(request)
 }

@@ -11,9 +11,9 @@
 // An object is read only if it still has the ETag that it was listed with. So a task never gets other
 // data than its record stands for, and to have a worker read an object one must know its ETag.
 //
-// Once the SDK has got a whole object from a bucket, later ones are requested without its middleware and
-// on connections of their own, to save CPU time. Any answer but the expected one is asked for again through
-// the SDK. For the same reason the plain entries of a listing do not pass its XML decoder.
+// Once the SDK has got a whole object from a bucket, later ones are requested without its middleware,
+// to save CPU time. Any answer but the expected one is asked for again through
+// the SDK.
 //
 // Calls block on the network, with the retries and timeouts of package s3store; downloads also wait for a
 // server that has worked and is away (see outage). Everything is safe for concurrent use.

@@ -61,47 +61,6 @@ func describePage(t *testing.T, api *s3.Client, options ...func(*s3.Options)) []
 	return lines
 }
 
-// TestContentsAreTheSDKs lists each entry between two usual ones, with and without addContentsReader.
-func TestContentsAreTheSDKs(t *testing.T) {
-	t.Parallel()
-	with := func(old, text string) string { return strings.Replace(awsEntry, old, text, 1) }
-	for name, c := range map[string]struct {
-		entry string
-		plain int
-	}{
-		"AWS":             {awsEntry, 3},
-		"numbered quotes": {strings.ReplaceAll(awsEntry, "&quot;", "&#34;"), 3},
-		"bare quotes":     {strings.ReplaceAll(awsEntry, "&quot;", `"`), 3},
-		"indented":        {strings.ReplaceAll(awsEntry, "><", ">\r\n\t<"), 3},
-		"owner":           {with("<Size>", "<Owner><ID>1</ID><DisplayName>Zoë</DisplayName></Owner><Size>"), 3},
-		"spaces around":   {with("a+b%2Bc.jpg", " a b "), 3},
-		"other time":      {with("05.000Z", "05+01:00"), 3},
-		"entity":          {with("a+b", "a&amp;quot;b"), 2},
-		"not ASCII":       {with("a+b", "猫"), 2},
-		"line end":        {with("a+b", "a\r\nb"), 2},
-		"attribute":       {with("<Key>", `<Key xml:space="preserve">`), 2},
-		"namespace":       {with("<Contents>", `<Contents xmlns="">`), 2},
-		"empty element":   {with("<Size>", "<Owner/><Size>"), 2},
-		"lower case":      {strings.ReplaceAll(awsEntry, "Size>", "size>"), 2},
-		"restored":        {with("<Size>", "<RestoreStatus><IsRestoreInProgress>true</IsRestoreInProgress></RestoreStatus><Size>"), 2},
-		"no key":          {"<Contents></Contents>", 2},
-		"bad size":        {with(">10<", ">ten<"), 2},
-		"not closed":      {strings.TrimSuffix(awsEntry, "</Contents>"), 1},
-		"comment":         {"<!--" + awsEntry + "-->", 0},
-		"CDATA":           {with("a+b", "<![CDATA[</Key></Contents>]]>"), 0},
-	} {
-		page := pageBegin + awsEntry + c.entry + awsEntry + pageEnd
-		api := clientWithAnswers(func() io.Reader { return strings.NewReader(page) })
-		want := describePage(t, api)
-		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader), s3store.RequireWholeListing)); diff != "" {
-			t.Errorf("%s (-SDK +ours):\n%s", name, diff)
-		}
-		if plain, _ := cutPlainContents(page); len(plain) != c.plain || c.plain == 3 && len(want) != 4 {
-			t.Errorf("%s: %d entries are plain, want %d; the SDK has %q", name, len(plain), c.plain, want)
-		}
-	}
-}
-
 func TestIncompletePageIsListedAgain(t *testing.T) {
 	t.Parallel()
 	page := pageBegin + awsEntry + pageEnd
@@ -120,7 +79,7 @@ func TestIncompletePageIsListedAgain(t *testing.T) {
 			return answer
 		})
 		want := []string{`"a+b%2Bc.jpg" "\"tag-2\"" 10 2026-01-02 03:04:05 +0000 UTC`, "next: more"}
-		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addContentsReader), s3store.RequireWholeListing)); diff != "" {
+		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addListedDateRemover), s3store.RequireWholeListing)); diff != "" {
 			t.Errorf("%s:\n%s", name, diff)
 		}
 	}
@@ -129,7 +88,7 @@ func TestIncompletePageIsListedAgain(t *testing.T) {
 	wantError(t, err, `not a whole list of objects: it has 13 bytes and ends with "upstream busy"`)
 }
 
-// TestOddDates: in the listing, in a plain entry and in another, and in the header.
+// TestOddDates: in the listing and in the header.
 func TestOddDates(t *testing.T) {
 	var date atomic.Value
 	startFake(t, func(w http.ResponseWriter, r *http.Request) {
@@ -151,18 +110,4 @@ func TestOddDates(t *testing.T) {
 		t.Error(err)
 	}
 	downloadDigits(t, 1)
-}
-
-func BenchmarkListPage(b *testing.B) {
-	page := pageBegin + strings.Repeat(awsEntry, 1000) + pageEnd
-	api := clientWithAnswers(func() io.Reader { return strings.NewReader(page) })
-	for name, option := range map[string]func(*s3.Options){"SDK": s3.WithAPIOptions(), "plain": s3.WithAPIOptions(addContentsReader)} {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				if _, err := api.ListObjectsV2(b.Context(), &s3.ListObjectsV2Input{Bucket: aws.String("data")}, option); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
 }
