@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/volley-batch/volley/coordinator"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/limit"
 )
@@ -154,7 +155,7 @@ func startWindow(ctx context.Context, t test) (func(int) wait, func(), error) {
 				if n.Val() <= int64(t.amount) {
 					return nil
 				}
-				if err := sleep(ctx, time.Unix(0, (window+1)*int64(t.window)).Sub(now)); err != nil {
+				if err := clock.Sleep(ctx, time.Unix(0, (window+1)*int64(t.window)).Sub(now)); err != nil {
 					return err
 				}
 			}
@@ -179,7 +180,7 @@ func startRedisRate(ctx context.Context, t test) (func(int) wait, func(), error)
 				if r.Allowed > 0 {
 					return nil
 				}
-				if err := sleep(ctx, r.RetryAfter); err != nil {
+				if err := clock.Sleep(ctx, r.RetryAfter); err != nil {
 					return err
 				}
 			}
@@ -259,21 +260,10 @@ func startGubernator(ctx context.Context, t test) (func(int) wait, func(), error
 				if err != nil || ok {
 					return err
 				}
-				if err := sleep(ctx, max(time.Until(reset), time.Millisecond)); err != nil {
+				if err := clock.Sleep(ctx, max(time.Until(reset), time.Millisecond)); err != nil {
 					return err
 				}
 			}
 		}
 	}, end, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/testing/arrivals"
 )
 
@@ -101,7 +102,7 @@ func measure(ctx context.Context, c contestant, t test, wanting int, length time
 			})
 		}
 	}
-	if err := sleep(ctx, length); err != nil {
+	if err := clock.Sleep(ctx, length); err != nil {
 		return 0, 0, err
 	}
 	cancel()

@@ -56,11 +56,11 @@ func TestKilledRunLosesNothing(t *testing.T) {
 	f := newFolder(t)
 	f.write("job.yaml", restless(f.dir, "checkpoint: {every: 1h}"))
 	for i := range 6 { // more than there are jobs of which one looks for checkpoints
-		p, before := f.background("run", "job.yaml"), len(f.lines("steps"))
+		p, before := f.start("run", "job.yaml"), len(f.lines("steps"))
 		waittest.Until(t, "some steps", func() bool { return len(f.lines("steps")) >= before+5 })
 		p.kill()
 		for n := range 3 {
-			p := f.background("run", "job.yaml")
+			p := f.start("run", "job.yaml")
 			_ = clock.Sleep(t.Context(), time.Duration(3*i+n)*25*time.Millisecond)
 			p.kill()
 		}
@@ -92,7 +92,7 @@ run: |
 env: {PATH: "`+filepath.Dir(volley)+`:/usr/bin:/bin"}
 checkpoint: {every: 1h}
 `)
-	p := f.background("run", "job.yaml")
+	p := f.start("run", "job.yaml")
 	waittest.Until(t, "half of its files", func() bool { _, err := os.Stat(filepath.Join(f.dir, "half")); return err == nil })
 	p.kill()
 	if out, errs, code := f.volley("run", "job.yaml"); code != 0 {
@@ -143,7 +143,7 @@ func TestRestlessIsSaved(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
 	f.write("job.yaml", strings.Replace(restless(f.dir, "checkpoint: {every: 1s}"), "sleep 0.05", "sleep 0.5", 1))
-	p := f.background("run", "job.yaml")
+	p := f.start("run", "job.yaml")
 	waittest.Until(t, "a checkpoint of a task that runs", func() bool {
 		out, _, _ := f.volley("checkpoint", "ls", "restless", "-o", "name")
 		return strings.TrimSpace(out) != ""

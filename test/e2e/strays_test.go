@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -40,24 +39,6 @@ func marked(t *testing.T, entry string) (pids []int) {
 		pids = append(pids, pid)
 	}
 	return pids
-}
-
-// background starts a command that the test kills.
-func (f folder) background(args ...string) *process {
-	f.t.Helper()
-	p := &process{cmd: exec.Command(volley, args...), log: new(logBuffer), done: make(chan struct{})}
-	p.cmd.Dir = f.dir
-	p.cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config"))
-	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
-	if err := p.cmd.Start(); err != nil {
-		f.t.Fatal(err)
-	}
-	go func() {
-		_ = p.cmd.Wait()
-		close(p.done)
-	}()
-	f.t.Cleanup(p.kill)
-	return p
 }
 
 func (f folder) lines(name string) []string {
@@ -105,7 +86,7 @@ run: |
 	const perTask = 5
 	start := func(d folder) (*process, string) {
 		t.Helper()
-		p := d.background("run", "-j", strconv.Itoa(tasks), "job.yaml")
+		p := d.start("run", "-j", strconv.Itoa(tasks), "job.yaml")
 		var entry string
 		waittest.UntilContext(ctx, t, "the processes of the tasks", func() bool {
 			w := d.lines("workers.txt")
