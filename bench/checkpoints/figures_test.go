@@ -67,20 +67,6 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// quickest is the median of the quickest contestant but one; NaN if there is none.
-func (f *figures) quickest(but string, costs func(copied) []cost) float64 {
-	best := math.NaN()
-	for _, c := range f.Copies {
-		if m := median(times(costs(c))); c.Name != but && !(m >= best) {
-			best = m
-		}
-	}
-	return best
-}
-
-func uploads(c copied) []cost  { return c.Upload }
-func restores(c copied) []cost { return c.Restore }
-
 func times(costs []cost) (out []float64) {
 	for _, c := range costs {
 		out = append(out, c.Seconds)
@@ -98,8 +84,8 @@ func processorTimes(costs []cost) (out []float64) {
 // table is what the documentation says.
 func (f *figures) table() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%.3g GiB in %d files, versitygw on the same machine with %d CPUs (%s), medians of %d rounds, %s;\n"+
-		"load average before: %s.\n", float64(f.Bytes)/(1<<30), f.Files, f.CPUs, f.CPU, len(f.Copies[0].Upload), f.Date, f.LoadBefore)
+	fmt.Fprintf(&b, "%.3g GiB in %d files, versitygw on the same machine with %d CPUs (%s), medians of %d rounds, %s.\n",
+		float64(f.Bytes)/(1<<30), f.Files, f.CPUs, f.CPU, len(f.Copies[0].Upload), f.Date)
 	if first, _, _ := strings.Cut(f.LoadBefore, " "); first != "" {
 		if n, err := strconv.ParseFloat(first, 64); err == nil && n > float64(2*f.CPUs) {
 			b.WriteString("**Other programs had most of the machine**: times are many times those of a quiet one. What they say is who is quicker.\n")
@@ -110,26 +96,12 @@ func (f *figures) table() string {
 		fmt.Fprintf(&b, "| %s | %.2f s | %.2f s | %.2f s | %.2f s |\n", c.Name,
 			median(times(c.Upload)), median(processorTimes(c.Upload)), median(times(c.Restore)), median(processorTimes(c.Restore)))
 	}
-	b.WriteString("\n| | measured | wanted | |\n|---|---:|---:|---|\n")
-	row := func(what, format string, got, most float64) {
-		if !(got > 0) { // it was not measured
-			return
-		}
-		verdict := "reached"
-		if got > most {
-			verdict = "**missed**"
-		}
-		fmt.Fprintf(&b, "| %s | "+format+" | ≤ "+format+" | %s |\n", what, got, most, verdict)
+	fmt.Fprintf(&b, "\nAfter a change of %.1f %% of the bytes, Volley sends %.1f %%.\n", 100*f.Change.Changed, 100*median(f.Change.Sent))
+	fmt.Fprintf(&b, "%d tasks that begin with the same files and change %.0f %% take %.2f times the room of one.\n", f.Sweep.Tasks, 100*f.Sweep.Changed, f.Sweep.Stored)
+	fmt.Fprintf(&b, "%d small files become %d objects, and are restored in %.1f s.\n", f.Small.Files, f.Small.Objects, f.Small.Restore)
+	if len(f.Task.Saved) > 0 {
+		fmt.Fprintf(&b, "Saving %.0f %% of its directory each minute slows a task by %.1f %%.\n", 100*f.Task.Minute, 100*(median(f.Task.Saved)/median(f.Task.Alone)-1))
 	}
-	mine := f.Copies[0]
-	row("upload, as a multiple of the faster of the others", "%.2f", median(times(mine.Upload))/f.quickest(mine.Name, uploads), 1)
-	row("restore, as a multiple of the faster of the others", "%.2f", median(times(mine.Restore))/f.quickest(mine.Name, restores), 1)
-	row(fmt.Sprintf("%.1f %% of the bytes changed: sent", 100*f.Change.Changed), "%.1f %%", 100*median(f.Change.Sent), 1.5)
-	row("the same: time, as a part of the quickest upload of all", "%.1f %%", 100*median(f.Change.Seconds)/f.quickest("", uploads), 5)
-	row(fmt.Sprintf("%d tasks begin with the same files and change %.0f %%: stored, as a multiple of one", f.Sweep.Tasks, 100*f.Sweep.Changed), "%.2f", f.Sweep.Stored, 2)
-	row(fmt.Sprintf("%d small files: objects", f.Small.Files), "%.0f", float64(f.Small.Objects), 100)
-	row("the same: restored", "%.1f s", f.Small.Restore, 10)
-	row(fmt.Sprintf("a task that computes is slower when %.0f %% of its directory change and are saved each minute", 100*f.Task.Minute), "%.1f %%", 100*(median(f.Task.Saved)/median(f.Task.Alone)-1), 2)
 	return b.String()
 }
 

@@ -142,7 +142,7 @@ func installRunPublish(ctx context.Context, o options, only *regexp.Regexp) (err
 	if err != nil {
 		return err
 	}
-	fmt.Print("\n", tables(r))
+	fmt.Print("\n", table(r))
 	quiet := r.checkQuiet()
 	into := o.results
 	if quiet != nil && !o.force {

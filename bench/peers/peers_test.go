@@ -169,18 +169,15 @@ func sampleResults() *Results {
 
 func TestTables(t *testing.T) {
 	t.Parallel()
-	text := tables(sampleResults())
+	text := table(sampleResults())
 	for _, want := range []string{
-		"| volley | 500 | 250–1,000 |  | 500 µs | 64 MiB | 1.00 s | 1000 |",
-		"| slow | 100 | 100–100 | 5.00× faster |",
+		"| volley | | 500 | | 2.00 ms | |",
+		"| slow | | 100 |",
 		// One failed turn is enough: the rates of the others are of a system that does not work.
-		"| broken | failed: it &lt;broke> |",
-		"Fastest: volley.",
-		"| quick | 1.00 ms | 5.00 ms | 2.00× slower |",
-		"Faster than volley: quick (2.00×).",
-		"Did not take part, for reasons in the results file: absent.",
-		`a\|b`,
-		"other processes used 1.0 % of the machine",
+		"| broken | | failed: it &lt;broke> |",
+		"| quick | | | | 1.00 ms | |",
+		`Not available on that machine: "absent".`,
+		"bench/results/2026-01-02-some-r-cpu-2cpu-",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the tables do not contain %q:\n%s", want, text)
@@ -207,7 +204,7 @@ func TestQuiet(t *testing.T) {
 		if r.checkQuiet() == nil {
 			t.Errorf("%s: the run counts as quiet", name)
 		}
-		if !strings.Contains(tables(r), "Not a quiet machine") {
+		if !strings.Contains(table(r), "Not a quiet machine") {
 			t.Errorf("%s: the tables do not say so", name)
 		}
 	}
@@ -228,7 +225,7 @@ func TestPublish(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(tables(want), tables(r)); diff != "" {
+	if diff := cmp.Diff(table(want), table(r)); diff != "" {
 		t.Errorf("results change on their way through the file (-want +got):\n%s", diff)
 	}
 	for range 2 { // the second time replaces what the first has written
@@ -242,7 +239,7 @@ func TestPublish(t *testing.T) {
 	}
 	text := string(got)
 	if !strings.HasPrefix(text, "before\n"+beginMark) || !strings.HasSuffix(text, endMark+"\nafter\n") || strings.Contains(text, "old") ||
-		strings.Count(text, "Who took part") != 1 || !strings.Contains(text, "(page-peers.svg)") {
+		strings.Count(text, "| volley |") != 1 || !strings.Contains(text, "(page-peers.svg)") {
 		t.Errorf("the page is\n%s", text)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "page-peers.svg")); err != nil {

@@ -108,9 +108,6 @@ type standing struct {
 	name      string
 	tasks     int    // per round
 	rate      spread // tasks a second
-	cpu       *float64
-	peakRSS   int64
-	open      float64
 	latencies []float64
 	errs      []string
 }
@@ -120,7 +117,7 @@ func (r *Results) standings(of row) []standing {
 	var list []standing
 	for _, c := range r.Contestants {
 		s := standing{name: c.Name}
-		var rates, cpu, open []float64
+		var rates []float64
 		for _, t := range r.Turns {
 			if t.Contestant != c.Name || t.Row != of {
 				continue
@@ -131,21 +128,12 @@ func (r *Results) standings(of row) []standing {
 				continue
 			}
 			rates = append(rates, float64(t.Tasks)/t.Seconds)
-			open = append(open, t.OpenSeconds)
 			s.latencies = append(s.latencies, t.LatenciesMs...)
-			s.peakRSS = max(s.peakRSS, t.PeakRSSBytes)
-			if t.CPUSeconds != nil {
-				cpu = append(cpu, *t.CPUSeconds/float64(t.Tasks))
-			}
 		}
 		if s.tasks == 0 {
 			continue
 		}
-		s.rate, s.open = spreadOf(rates), spreadOf(open).median
-		if len(cpu) > 0 {
-			m := spreadOf(cpu).median
-			s.cpu = &m
-		}
+		s.rate = spreadOf(rates)
 		list = append(list, s)
 	}
 	better := func(s standing) float64 {
@@ -191,12 +179,12 @@ func today() string { return time.Now().UTC().Format(time.DateOnly) }
 // checkQuiet says why the machine was not quiet enough for figures to be published.
 func (r *Results) checkQuiet() error {
 	median, most, known := r.foreignLoad()
+	if known && (median > 0.05 || most > 0.25) {
+		return fmt.Errorf("other processes used %.0f %% of the machine during the median turn and %.0f %% during the worst", median*100, most*100)
+	}
 	var one float64
 	if _, err := fmt.Sscanf(r.LoadBefore, "%f", &one); err == nil && one >= 1.5 {
 		return fmt.Errorf("the load average was %s when the run began", r.LoadBefore)
-	}
-	if known && (median > 0.05 || most > 0.25) {
-		return fmt.Errorf("other processes used %.0f %% of the machine during the median turn and %.0f %% during the worst", median*100, most*100)
 	}
 	if slices.ContainsFunc(r.Turns, func(t Turn) bool { return t.Contestant == volleyName && t.Error != "" }) {
 		return errors.New("volley itself failed")

@@ -10,16 +10,18 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
-// The page's tables stand between these lines; what is around them is written
+// The page's table stands between these lines; what is around them is written
 // by people and stays.
 const (
 	beginMark = "<!-- peers: begin -->"
 	endMark   = "<!-- peers: end -->"
 )
 
-// titles are the headings of the rows.
+// titles are the headings of the rows in the plot.
 var titles = map[row]string{
 	rowNoop:      "No-op tasks inside the worker",
 	rowProcess:   "Processes: /bin/true",
@@ -28,14 +30,19 @@ var titles = map[row]string{
 	rowMultiNode: "From submit to the last of 32 processes of a parallel job, idle system",
 }
 
-// publish writes the tables into the page and the plot beside it.
+// columns are the same in the head of the table.
+var columns = map[row]string{
+	rowNoop: "no-ops/s", rowProcess: "processes/s", rowImage: "containers/s", rowStart: "first process", rowMultiNode: "32 ranks",
+}
+
+// publish writes the table into the page and the plot beside it.
 func publish(r *Results, page string) error {
 	old, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
 	plot := strings.TrimSuffix(filepath.Base(page), filepath.Ext(page)) + "-peers.svg"
-	text := fmt.Sprintf("![Rates and latencies, logarithmic axes; the tables below have the figures](%s)\n\n%s", plot, tables(r))
+	text := fmt.Sprintf("![Rates and latencies, logarithmic axes; the table below has the figures](%s)\n\n%s", plot, table(r))
 	page2, err := replaceBetween(old, text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", page, err)
@@ -60,133 +67,50 @@ func replaceBetween(page []byte, text string) ([]byte, error) {
 	return []byte(string(before) + beginMark + "\n\n" + strings.TrimSpace(text) + "\n\n" + endMark + string(after)), nil
 }
 
-// tables is everything of the results as Markdown.
-func tables(r *Results) string {
+// table is the medians as Markdown, with a line for each contestant.
+func table(r *Results) string {
 	var b strings.Builder
-	m := r.Machine
-	fmt.Fprintf(&b, "%s. %d × %s, %.0f GiB, %s, Linux %s, data on %s. %s", r.Date, m.CPUs, m.CPU, float64(m.MemoryBytes)/(1<<30), m.System, m.Kernel, m.FileSystem, m.Go)
-	if m.Python != "" {
-		fmt.Fprintf(&b, ", %s", m.Python)
-	}
-	fmt.Fprintf(&b, ". %d rounds in %.0f s, %d tasks at once. Load average %s before and %s after", r.Rounds, r.Seconds, r.Slots, r.LoadBefore, r.LoadAfter)
-	if median, most, ok := r.foreignLoad(); ok {
-		fmt.Fprintf(&b, "; other processes used %.1f %% of the machine during the median turn, %.1f %% during the worst", median*100, most*100)
-	}
-	b.WriteString(".\n")
+	fmt.Fprintf(&b, "Medians of %s on %d × %s, %s. Versions, settings, CPU time and memory are in\n`bench/results/%s.json`.\n",
+		render.Plural(r.Rounds, "round"), r.Machine.CPUs, r.Machine.CPU, r.Date, r.fileName())
 	if err := r.checkQuiet(); err != nil {
 		fmt.Fprintf(&b, "\n**Not a quiet machine: %v. Read these figures as rough.**\n", err)
 	}
+	b.WriteString("\n| |")
+	medians := map[row]map[string]string{}
 	for _, of := range rows {
-		list := r.standings(of)
-		if len(list) == 0 {
-			continue
-		}
-		fmt.Fprintf(&b, "\n### %s\n\n", titles[of])
-		if of.latency() {
-			latencyTable(&b, list)
-		} else {
-			rateTable(&b, list)
-		}
-		fmt.Fprintf(&b, "\n%s\n", verdict(list, of))
-		if of == rowImage {
-			b.WriteString(imageRemark(list, r.standings(rowProcess)))
+		fmt.Fprintf(&b, " %s |", columns[of])
+		medians[of] = map[string]string{}
+		for _, s := range r.standings(of) {
+			medians[of][s.name] = " " + medianText(s, of)
 		}
 	}
-	b.WriteString("\n### Who took part\n\n| contestant | version | settings | durable when a task has ended |\n|---|---|---|---|\n")
+	fmt.Fprintf(&b, "\n|---|%s\n", strings.Repeat("--:|", len(rows)))
 	var skipped []string
 	for _, c := range r.Contestants {
 		if c.Skipped != "" {
-			skipped = append(skipped, c.Name)
+			skipped = append(skipped, `"`+c.Name+`"`)
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", c.Name, cell(c.Version), cell(c.Settings), cell(c.Durable))
+		fmt.Fprintf(&b, "| %s |", c.Name)
+		for _, of := range rows {
+			fmt.Fprintf(&b, "%s |", medians[of][c.Name])
+		}
+		b.WriteString("\n")
 	}
 	if len(skipped) > 0 {
-		fmt.Fprintf(&b, "\nDid not take part, for reasons in the results file: %s.\n", strings.Join(skipped, ", "))
+		fmt.Fprintf(&b, "\nNot available on that machine: %s.\n", strings.Join(skipped, ", "))
 	}
 	return b.String()
 }
 
-// imageRemark says what an image costs Volley, and how to read the numbers of tasks.
-func imageRemark(with, without []standing) string {
-	text := "Slower tools run fewer tasks; rates are compared."
-	if in, out := findStanding(with, volleyName), findStanding(without, volleyName); in != nil && out != nil {
-		text += fmt.Sprintf(" In the image volley takes %s times as long as without.", figure(out.rate.median/in.rate.median))
+func medianText(s standing, of row) string {
+	switch {
+	case len(s.errs) > 0:
+		return "failed: " + cell(s.errs[0])
+	case of.latency():
+		return seconds(quantile(s.latencies, 0.5) / 1e3)
 	}
-	return text + "\n"
-}
-
-func rateTable(b *strings.Builder, list []standing) {
-	b.WriteString("| contestant | tasks/s, median | least–most | volley is | CPU per task | peak memory | ready after | tasks per round |\n|---|--:|--:|--:|--:|--:|--:|--:|\n")
-	ours := findStanding(list, volleyName)
-	for _, s := range list {
-		if len(s.errs) > 0 {
-			fmt.Fprintf(b, "| %s | failed: %s | | | | | | %d |\n", s.name, cell(s.errs[0]), s.tasks)
-			continue
-		}
-		cpu := "not known"
-		if s.cpu != nil {
-			cpu = seconds(*s.cpu)
-		}
-		fmt.Fprintf(b, "| %s | %s | %s–%s | %s | %s | %.0f MiB | %s | %d |\n", s.name, figure(s.rate.median), figure(s.rate.min), figure(s.rate.max),
-			factor(ours, s, func(s standing) float64 { return s.rate.median }), cpu, float64(s.peakRSS)/(1<<20), ready(s.open), s.tasks)
-	}
-}
-
-func latencyTable(b *strings.Builder, list []standing) {
-	b.WriteString("| contestant | p50 | p99 | volley's p50 is | ready after | samples |\n|---|--:|--:|--:|--:|--:|\n")
-	ours := findStanding(list, volleyName)
-	for _, s := range list {
-		if len(s.errs) > 0 {
-			fmt.Fprintf(b, "| %s | failed: %s | | | | %d |\n", s.name, cell(s.errs[0]), len(s.latencies))
-			continue
-		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %d |\n", s.name, seconds(quantile(s.latencies, 0.5)/1e3), seconds(quantile(s.latencies, 0.99)/1e3),
-			factor(ours, s, func(s standing) float64 { return 1 / quantile(s.latencies, 0.5) }), ready(s.open), len(s.latencies))
-	}
-}
-
-func findStanding(list []standing, name string) *standing {
-	for i, s := range list {
-		if s.name == name && len(s.errs) == 0 {
-			return &list[i]
-		}
-	}
-	return nil
-}
-
-// factor says how much better or worse we are than another.
-func factor(ours *standing, other standing, speed func(standing) float64) string {
-	if ours == nil || other.name == ours.name {
-		return ""
-	}
-	f := speed(*ours) / speed(other)
-	if f >= 1 {
-		return figure(f) + "× faster"
-	}
-	return figure(1/f) + "× slower"
-}
-
-// verdict says who won, in words that a loss does not change.
-func verdict(list []standing, of row) string {
-	ours := findStanding(list, volleyName)
-	if ours == nil {
-		return "volley has no result in this row."
-	}
-	speed := func(s standing) float64 { return s.rate.median }
-	if of.latency() {
-		speed = func(s standing) float64 { return 1 / quantile(s.latencies, 0.5) }
-	}
-	var ahead []string
-	for _, s := range list {
-		if len(s.errs) == 0 && s.name != volleyName && speed(s) > speed(*ours) {
-			ahead = append(ahead, fmt.Sprintf("%s (%s×)", s.name, figure(speed(s)/speed(*ours))))
-		}
-	}
-	if len(ahead) == 0 {
-		return "Fastest: volley."
-	}
-	return "Faster than volley: " + strings.Join(ahead, ", ") + "."
+	return figure(s.rate.median)
 }
 
 // figure has three significant digits, and thousands apart.
@@ -218,14 +142,6 @@ func seconds(s float64) string {
 		return figure(s*1e3) + " ms"
 	}
 	return figure(s) + " s"
-}
-
-// ready is when a contestant takes work; one that is a program takes it at once.
-func ready(open float64) string {
-	if open < 1e-3 {
-		return "no server"
-	}
-	return seconds(open)
 }
 
 // cell keeps a text within its cell.
