@@ -305,7 +305,7 @@ func TestOperationsByHand(t *testing.T) {
 	f.run = func(l pageLine, command string) (string, error) {
 		command = port.ReplaceAllString(command, "$1:"+r.port)
 		if server, ok := strings.CutSuffix(command, " &"); ok {
-			return "", f.start(r, l, server)
+			return "", f.background(r, l, server)
 		}
 		cmd := r.command(command)
 		var out bytes.Buffer
