@@ -121,6 +121,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 
 // Idle is called when no task follows the last one. It ends a warm program.
 func (s *Slot) Idle() {
+	runner.LeaveCPU()
 	s.endWarm()
 	s.workdir.Idle()
 	if s.local != nil {

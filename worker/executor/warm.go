@@ -14,6 +14,7 @@ import (
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/warm"
@@ -295,6 +296,7 @@ func (x *warmTask) start() (err error) {
 	}
 	c.task = &Task{JobID: t.JobID, Lease: t.Lease} // t is reused; these name the files of the process
 	w.pid.Store(int64(w.proc.pid()))
+	runner.LeaveCPU() // which Wait cannot do for this thread
 	s.p.wg.Go(w.wait)
 	s.warm = w
 	return nil

@@ -20,6 +20,9 @@
 // without a slot; it keeps pinned goroutines of its own. Tasks that share a sandbox ([Sharing]) are forked
 // by its thread instead, which outlives them.
 //
+// While its tasks take less than 2 ms, the thread of a slot also stays on one CPU. Tasks never inherit that;
+// code that starts another process from the slot's goroutine calls [LeaveCPU] first.
+//
 // # What a task gets
 //
 // Descriptors 0, 1 and 2 and no other; default signal dispositions and an empty mask; a process group

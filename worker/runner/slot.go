@@ -25,6 +25,7 @@ type Slot struct {
 	files  [3]uintptr
 	pipes  pipes // of the task that runs
 	cgroup slotCgroup
+	cpu    cpuHold
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
 	// starter is set while a process is being started in an image, and beside and plain are for its Program.
@@ -40,6 +41,7 @@ var openSlots atomic.Int32
 func (s *Slot) Close() {
 	openSlots.Add(-1)
 	s.pipes.closeSpares()
+	LeaveCPU()
 	s.cgroup.removeSpare()
 	s.r.sampler.remove(s)
 	runtime.UnlockOSThread()
@@ -64,12 +66,18 @@ func (s *Slot) Start(spec *Spec) (*Task, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
+	// Other tasks are not forked by this thread or by package vfork, or have output to copy at once.
+	holdsCPU := s.cpu.beforeStart(time.Now(), spec.Sharing.Name == "" && spec.Limits == Limits{} && !spec.Host && spec.Stdout != 0 && !s.pipes.busy)
 	if spec.Sharing.Name != "" {
 		if sharer, ok := spec.Confine.(Sharer); ok {
 			return s.startShared(spec, sharer)
 		}
 	}
-	return s.start(spec, nil)
+	t, err := s.start(spec, nil)
+	if err == nil {
+		t.holdsCPU = holdsCPU
+	}
+	return t, err
 }
 
 // startShared starts a task in a sandbox that it shares with others.

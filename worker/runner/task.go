@@ -23,6 +23,7 @@ type Task struct {
 	orphans    *orphans
 	sharer     Sharer  // nil: it does not share its sandbox
 	starter    Starter // nil: it runs in no image
+	holdsCPU   bool    // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	grace      time.Duration
 
@@ -271,6 +272,12 @@ func (t *Task) wait() Result {
 
 // copyOutputUntilExit blocks until the first process is a zombie.
 func (t *Task) copyOutputUntilExit() error {
+	if t.holdsCPU {
+		if t.pipes.awaitExit(firstGather) {
+			return nil
+		}
+		LeaveCPU()
+	}
 	if t.pipes != nil && t.pipes.copyUntilExit(t.pid) {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, erro
 	if pid, err := vforkExec(path, args, attr, nil); !errors.Is(err, errNoVfork) {
 		return pid, err
 	}
+	LeaveCPU()
 	return syscall.ForkExec(path, args, attr)
 }
 
@@ -112,6 +114,14 @@ func (c *vforkChild) start(path string, args []string, attr *syscall.ProcAttr, n
 	c.add(0, unix.SYS_CLOSE_RANGE, 3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
 	if !c.addFileLimit() {
 		return 0, errNoVfork
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if pinned, holds := pinToCurrentCPU(); pinned {
+		if !holds {
+			defer unpinFromCPU()
+		}
+		c.add(0, unix.SYS_SCHED_SETAFFINITY, 0, unsafe.Sizeof(anyCPU), uintptr(unsafe.Pointer(&anyCPU))) // the program is not pinned
 	}
 	c.add(0, unix.SYS_EXECVE, pathAt, uintptr(unsafe.Pointer(&c.pointers[0])), uintptr(unsafe.Pointer(&c.pointers[len(args)+1])))
 	return c.clone(sys.PidFD)

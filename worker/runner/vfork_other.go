@@ -14,3 +14,8 @@ func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, erro
 func StartInNamespaces(*Namespaces, string, []string, *syscall.ProcAttr) (int, error) {
 	return 0, ErrNoNamespaces
 }
+
+func holdCPU() bool { return false }
+
+// LeaveCPU does nothing: on this platform no thread stays on a CPU.
+func LeaveCPU() {}

@@ -62,6 +62,7 @@ func startHelper(site imageSite, u imageUser) (*helper, error) {
 		return nil, os.NewSyscallError("socketpair", err)
 	}
 	theirs := os.NewFile(uintptr(fds[1]), "helper")
+	runner.LeaveCPU()
 	// It writes its id maps itself: until the exec, /proc/PID of a child of a protected process is root's. Its
 	// own process group keeps the terminal's signals away; it cleans up and exits when the connection ends.
 	process, err := os.StartProcess(ownProgram, []string{helperName, site.Home}, &os.ProcAttr{

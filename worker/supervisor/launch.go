@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 const (
@@ -61,6 +62,7 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 	cmd.Stdout, cmd.Stderr = logs, logs
 	cmd.ExtraFiles = []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	runner.LeaveCPU()
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("supervisor: launch: %w", err)
 	}
