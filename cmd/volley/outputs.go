@@ -5,9 +5,12 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -45,6 +48,20 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		fmt.Fprintf(a.err, "%s (%s) restored to %s\n", render.Plural(copied.Files, "output"), render.Bytes(copied.Bytes), render.Clean(to))
 	}
 	return nil
+}
+
+// warnOfMissingCopies says which of the first few jobs have outputs that a node could not copy to their `to`.
+func warnOfMissingCopies(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) {
+	const most = 10
+	for _, j := range jobs[:min(len(jobs), most)] {
+		e, _ := s.Explain(ctx, client.Ref{ID: j.GetId()}) // the job has ended either way
+		for _, remark := range e.GetRemarks() {
+			if strings.Contains(remark.GetReason(), outputpaths.NotCopied) {
+				fmt.Fprintf(a.err, "warning: job %s: %s\n", j.GetId(), render.Clean(remark.GetReason()))
+				break
+			}
+		}
+	}
 }
 
 func hasResults(job *volleyv1.Job) bool {

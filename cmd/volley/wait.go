@@ -82,6 +82,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 			return err
 		}
 	}
+	warnOfMissingCopies(ctx, a, s, jobs)
 	for _, j := range jobs {
 		err = errors.Join(err, jobExitError(j))
 	}

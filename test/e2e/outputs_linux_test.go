@@ -152,8 +152,7 @@ func TestOutputsToS3(t *testing.T) {
 	}
 	server.Kill()
 	wantRun(c, 0, "submit job.yaml --set array=2")
-	wantRun(c, 0, "wait 2")
-	wantRun(c, 0, "show 2:1", "no answer from")
+	wantRun(c, 0, "wait 2", "get --restore", "no answer from")
 	server.Restart()
 	wantRun(c, 0, "run job.yaml --set array=2", "2 done before", "2 outputs (4 B) restored")
 }

@@ -80,6 +80,9 @@ func writeFile(path string, mode fs.FileMode, write func(io.Writer) error) error
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
+	if supported, err := writeUnnamed(path, mode, write); supported {
+		return err
+	}
 	f, err := atomicfile.Create(path, mode)
 	if err != nil {
 		return err

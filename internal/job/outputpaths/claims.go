@@ -20,10 +20,13 @@ import (
 // maxResults bounds the tasks or records of a job with outputs. The coordinator has a file for each output.
 const maxResults = 1 << 21
 
+// folderMark is in no path.
+const folderMark = "\x00"
+
 // Claims are the paths that the tasks or records of a job write. They are kept as hashes of 64 bits.
 type Claims struct {
 	seed maphash.Seed
-	// owners has the number of a result for each of its paths, and for each folder above those with a slash at its end.
+	// owners has the number of a result for each of its paths, and for each folder above those with folderMark at its end.
 	owners map[uint64]uint64
 }
 
@@ -92,11 +95,11 @@ func (c *Claims) add(name string, result uint64) (other uint64) {
 		}
 	}
 	check(name)
-	check(name + "/")
+	check(name + folderMark)
 	c.owners[maphash.String(c.seed, name)] = result
 	for end := strings.LastIndexByte(name, '/'); end > 0; end = strings.LastIndexByte(name[:end], '/') {
 		check(name[:end])
-		c.owners[maphash.String(c.seed, name[:end+1])] = result
+		c.owners[maphash.String(c.seed, name[:end]+folderMark)] = result
 	}
 	return other
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 )
 
+// NotCopied begins the remark on a task whose outputs are kept, but have not reached their destination.
+const NotCopied = "the node has left the copy to outputs.to for `volley run` or `volley get --restore`: "
+
 // Paths are where the outputs of one task or record are, and where they go.
 type Paths struct {
 	Names   []Name

@@ -213,5 +213,5 @@ func (s *Saver) warnOfCopy(err error) {
 		err = e.Err // so that it is one warning for all tasks
 	}
 	s.copyFailed.Store(true)
-	s.warning.Store(new("the node has left the copy to outputs.to for `volley run` or `volley get --restore`: " + err.Error()))
+	s.warning.Store(new(outputpaths.NotCopied + err.Error()))
 }
