@@ -39,6 +39,8 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 	}
 	if kind == tableCompanion {
 		spec.Companion.Paths = []string{of.GetResults().GetTo()}
+	} else {
+		spec.Companion.Paths = pathsOfRecords(of)
 	}
 	return spec
 }

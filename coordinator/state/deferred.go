@@ -66,9 +66,6 @@ func pathsOfRecords(spec *volleyv1.JobSpec) (paths []string) {
 		paths = append(paths, name)
 	}
 	add(spec.GetSubmitDir(), spec.GetSpace().GetMap().GetOver())
-	if dir := spec.GetWorkdir(); dir != "" {
-		add(dir, "*")
-	}
 	for _, w := range spec.GetProvenance().GetWatched() {
 		if !w.GetCopied() {
 			add(cmp.Or(spec.GetLayout().GetStartDir(), spec.GetSubmitDir()), w.GetPath())

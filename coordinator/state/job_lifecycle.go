@@ -94,7 +94,8 @@ func (lc *jobLifecycle) startCompanion(j *Job, kind volleyv1.CompanionKind) {
 // companionEnded updates the job that c has served. Without a table that runs on, since its results are kept anyway.
 func (lc *jobLifecycle) companionEnded(c *Job) {
 	j := lc.jobs.writable(c.Spec.GetCompanion().GetJob())
-	if !c.allSucceeded() {
+	hasCompletedJob := c.Spec.GetCompanion().GetKind() == recordsCompanion && !j.IsDeferred()
+	if !c.allSucceeded() && !hasCompletedJob {
 		j.companionError = cmp.Or(j.companionError, companionFailure(c))
 		if c.Spec.GetCompanion().GetKind() == recordsCompanion && !j.cancel {
 			j.cancelReason = j.companionError

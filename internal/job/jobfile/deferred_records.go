@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	_ = l.Data.Close()                 // a temporary file
 	isTranslated := m.GetData() != nil // the coordinator checks its names
 	l.Data, l.Size, m.Data, m.Format = built, read.GetData().GetTasks(), read.GetData(), read.GetFormat()
+	dataset.AddRelativeColumns(spec)
 	if !isTranslated {
 		sc := specScope(spec)
 		sc.guessedTable = rowsFile == "" && records.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
@@ -90,6 +92,10 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	if data.set, err = dataset.Open(ctx, spec, built); err != nil {
 		return nil, err
 	}
+	outputs := newOutputFilter(ctx, r, spec, root, data, cmp.Or(spec.GetWorkdir(), provenance.AbsolutePath(spec, ".")))
+	if r.failed() {
+		return nil, r.error()
+	}
 	sidecars := &watcher{data: data}
 	if rowsFile != "" {
 		err = watchFilesInRecords(ctx, spec, data)
@@ -100,7 +106,9 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		err = sidecars.watchSidecars(ctx, records.GetSidecarEndings())
 	}
 	if p := spec.GetProvenance(); p != nil {
-		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, func(path string) bool { return data.set.HasFile(path) || sidecars.sidecars[path] })
+		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, func(path string) bool {
+			return data.set.HasFile(path) || sidecars.sidecars[path] || outputs.looksLikeOutput(path)
+		})
 	}
 	return sortDiagnostics(r.warnings), errors.Join(err, ctx.Err())
 }
@@ -126,6 +134,13 @@ func documentOfSpec(spec *volleyv1.JobSpec) *node {
 		m.set("partitions", newNode(kindBool, ""))
 		m.get("partitions").b = records.GetPartitions()
 	}
+	outputs, files := newNode(kindMap, ""), newNode(kindList, "")
+	for _, name := range spec.GetOutputs().GetFiles() {
+		files.items = append(files.items, newNode(kindString, name))
+	}
+	outputs.set("files", files)
+	outputs.set("to", newNode(kindString, spec.GetOutputs().GetTo()))
+	root.set("outputs", outputs)
 	root.set("command", command)
 	root.set("env", env)
 	root.set("map", m)
@@ -166,16 +181,16 @@ func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 	return ""
 }
 
-// hasChangedPaths reports whether anything that tasks read in place, beside their records, may have changed since
+// hasChangedPaths reports whether anything that tasks read in place, beside records and outputs, may have changed since
 // its state was recorded. What this machine does not have may have.
-func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isRecord func(path string) bool) bool {
+func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(path string) bool) bool {
 	p, over := spec.GetProvenance(), spec.GetSpace().GetMap().GetOver()
 	if !filepath.IsAbs(over) {
 		over = filepath.Join(spec.GetSubmitDir(), over)
 	}
 	startDir := provenance.AbsolutePath(spec, ".")
 	isLeftOut := func(path string, info fs.FileInfo) bool {
-		return isRecord(path) || !info.IsDir() && provenance.Ignores([]string{over}, path) || provenance.Ignores(p.GetIgnore(), relOrAbs(startDir, path))
+		return isOwn(path) || !info.IsDir() && provenance.Ignores([]string{over}, path) || provenance.Ignores(p.GetIgnore(), relOrAbs(startDir, path))
 	}
 	hasChanged := func(abs string, hadFiles bool, recordedChange int64) bool {
 		matches := project.GlobAll(abs)
