@@ -62,6 +62,9 @@ func explainFailedDependency(s *state.State, j *state.Job, task *uint64, what st
 	if cause != failed[0] {
 		r.Reason += " because of " + cause.String()
 	}
+	if other := failed[0].job; j.IsDeferred() && other.Counts().GetSucceeded()+other.RecordCounts().GetDone() > 0 {
+		r.Reason += fmt.Sprintf("; `dependsOn: {job: %s, type: ENDED}` goes on with what has succeeded there", other.Name())
+	}
 	r.Remedy = fmt.Sprintf("see `volley why %s`; then submit the jobs again, or repeat them unchanged, this one last: %s", cause.ref(), rerun)
 	if cause.job == j {
 		r.Remedy = fmt.Sprintf("see `volley why %s`; then %s, or repeat the failed tasks with %s", cause.ref(), fixAdvice(j), rerun)

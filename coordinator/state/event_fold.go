@@ -71,15 +71,19 @@ func (f *EventFold) Add(events []Event) error {
 // Check compares with the state whose events were added. Of long runs of tasks it checks both ends.
 func (f *EventFold) Check(s *State) error {
 	const longRun = 16
-	if len(f.jobs) != s.Jobs() {
-		return fmt.Errorf("there are events of %d jobs, and %d jobs", len(f.jobs), s.Jobs())
+	withEvents := 0
+	for _, j := range s.jobs.byID {
+		withEvents += b2i(!j.IsCompanion())
+	}
+	if len(f.jobs) != withEvents {
+		return fmt.Errorf("there are events of %d jobs, and %d jobs", len(f.jobs), withEvents)
 	}
 	for _, id := range slices.Sorted(maps.Keys(f.jobs)) {
 		folded, j := f.jobs[id], s.Job(id)
 		if j == nil || j.State() != folded.state {
 			return fmt.Errorf("job %d is not %v as its events say", id, folded.state)
 		}
-		if isSingle(j) {
+		if isSingle(j) || j.IsDeferred() {
 			continue
 		}
 		if first, _ := folded.tasks[stateSubmitted].Min(); first != j.Size%maxSize {

@@ -61,6 +61,9 @@ func (er *eventRecorder) appendEvent(j *Job, tasks sharding.Run, from, to volley
 	if j.IsCompanion() {
 		return new(Event) // users see only the job that it serves
 	}
+	if j.IsDeferred() && tasks.Count > 0 {
+		return new(Event) // its tasks begin with its completion
+	}
 	er.events = append(er.events, Event{
 		Job: j.ID, Tasks: tasks, Time: er.now, from: uint8(from), to: uint8(to),
 		Attempt: uint16(min(attempt, math.MaxUint16)), exit: noExit, Cancelled: j.cancel, Terminated: j.terminate,

@@ -215,6 +215,9 @@ func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
 	complete.indexedState, complete.eventState, complete.changing = j.indexedState, j.eventState, j.changing
 	*j = *complete
 	before := lc.step.events.beginComparison(j)
+	if !isSingle(j) { // only the job itself has had events
+		before.groups = []taskGroup{{state: stateSubmitted, tasks: sharding.NewSet(sharding.Run{Count: j.Size})}}
+	}
 	for _, r := range op.GetReuse() {
 		reuseResults(lc.jobs, j, r, op.GetOrigins())
 	}

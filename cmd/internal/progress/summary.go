@@ -81,12 +81,17 @@ func Summary(w io.Writer, r Report) error {
 		}
 	}
 	b.WriteByte('\n')
-	if text := RecordsText(r); text != "" {
+	if j.GetDeferred() { // its counts are provisional
+		b.WriteString("  no tasks: they are made from what its dependencies leave\n")
+	}
+	if text := RecordsText(r); text != "" && !j.GetDeferred() {
 		if fmt.Fprintf(&b, "  %s\n", text); r.Noun == "record" {
 			r.Noun = "task"
 		}
 	}
-	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
+	if !j.GetDeferred() {
+		fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
+	}
 	if text := GrowthText(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", r.Style.Yellow(text))
 	}

@@ -92,7 +92,7 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	}
 	warnings, err := finishSpec(ctx, c, j, d.GetDependsOn())
 	if e, ok := errors.AsType[*jobfile.Error](err); ok {
-		return errors.New(withoutPosition(e.Diagnostics[0]))
+		return errors.New("on the worker: " + withoutPosition(e.Diagnostics[0]))
 	}
 	if err != nil {
 		return err
