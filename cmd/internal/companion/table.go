@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
@@ -56,7 +57,7 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 		case errors.Is(err, io.EOF):
 			return table.Finish(ctx)
 		case len(m.GetRows()) > 0:
-			err = addRows(ctx, table, m.GetRows(), t.Spec.GetSpace().GetArray() > 0)
+			err = addRows(ctx, table, m.GetRows(), t.Spec)
 		case m.GetCaughtUp() && time.Now().After(nextFlush):
 			err = table.Flush(ctx)
 			nextFlush = time.Now().Add(min(max(time.Since(began)/2, minPartInterval), maxPartInterval))
@@ -87,11 +88,16 @@ func tableOptions(t Task) tablefolder.Options {
 	return o
 }
 
-// addRows gives the tasks of a plain array their index as a parameter, since nothing else tells them apart.
-func addRows(ctx context.Context, table *tablefolder.Writer, rows []*volleyv1.Child, isArray bool) error {
+// addRows gives the tasks of a plain array their index as a parameter, since nothing else tells them apart. It
+// also marks the tasks that a stop rule has ended, whose values are not final.
+func addRows(ctx context.Context, table *tablefolder.Writer, rows []*volleyv1.Child, spec *volleyv1.JobSpec) error {
 	for _, row := range rows {
-		if isArray {
+		if spec.GetSpace().GetArray() > 0 {
 			row.Params = fmt.Sprintf(`{"index":%d}`, row.GetIndex())
+		}
+		if spec.GetStop() != nil {
+			members := strings.TrimSuffix(strings.TrimPrefix(row.GetParams(), "{"), "}")
+			row.Params = fmt.Sprintf(`{%s"stoppedEarly":%t}`, strings.TrimPrefix(members+",", ","), row.GetStopped() != nil)
 		}
 		if err := table.Add(ctx, row); err != nil {
 			return err
