@@ -314,7 +314,7 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 .PHONY: bench-tables
 bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' @PINS
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' numpy==2.4.6 pyarrow==27.0.0
 	.bench/venv/bin/python -B bench/tables/embeddings.py $(TABLES)
 
 .PHONY: bench-limits

@@ -37,8 +37,8 @@ run: |
 }
 
 const (
-	rowsBeforeGate = `{"n":1} {"n":2}`
-	rowsAfterGate  = `{"n":1,"late":null} {"n":2,"late":null} {"n":3,"late":true}`
+	rowsBeforeGate = `{"n":"1"} {"n":"2"}`
+	rowsAfterGate  = `{"n":"1","late":null} {"n":"2","late":null} {"n":"3","late":true}`
 )
 
 // tableRows returns the sorted lines of the table `out` in dir.
@@ -85,7 +85,7 @@ func TestResultTableAfterKillAndChanges(t *testing.T) {
 	wantTableRows(t, f.dir, rowsAfterGate)
 
 	f.write("in.csv", "n\n4\n2\n3\n")
-	const changed = `{"n":2,"late":null} {"n":3,"late":true} {"n":4,"late":null}`
+	const changed = `{"n":"2","late":null} {"n":"3","late":true} {"n":"4","late":null}`
 	wantExitAndText(f, 0, "2 done before, 1 new", "run", "label.yaml")
 	wantTableRows(t, f.dir, changed)
 	wantExitAndText(f, 0, "3 tasks queued", "rerun", "--all", "label")
@@ -100,6 +100,7 @@ func TestResultTableAfterKillAndChanges(t *testing.T) {
 func TestResultTableFailsAndIsNoInput(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
+	f.write("data.txt", "x")
 	f.write("a.yaml", "array: 2\nrun: 'true'\ninputs: [.]\nresults: {to: made/out, format: jsonl}\n")
 	wantExitAndText(f, 0, "", "run", "a.yaml")
 	wantExitAndText(f, 0, "2 done before", "run", "a.yaml")
@@ -143,7 +144,7 @@ results: {to: "s3://lab/table/"}
 	for _, over := range []string{"s3://lab/table/*.parquet", "s3://lab/one.parquet"} {
 		f.write("read.yaml", "run: 'true'\nmap: {over: '"+over+"', format: parquet}\nresults: {to: out, format: jsonl}\n")
 		wantExitAndText(f, 0, "", "run", "read.yaml")
-		wantTableRows(t, f.dir, `{"n":2,"v":[0.5,1.0]} {"n":3,"v":[0.5,1.0]} {"n":4,"v":[0.5,1.0]}`)
+		wantTableRows(t, f.dir, `{"n":"2","v":[0.5,1.0]} {"n":"3","v":[0.5,1.0]} {"n":"4","v":[0.5,1.0]}`)
 	}
 	wantExitAndText(f, 2, "name a file in it", "results", "embed", "--file", "s3://lab/")
 	wantExitAndText(f, 1, "no such bucket", "run", "embed.yaml", "--set", "results.to=s3://absent/t")

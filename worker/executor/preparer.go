@@ -310,7 +310,7 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 			continue
 		}
 		prep.external = append(prep.external, path)
-		if c.GetKind() == volleyv1.CompanionKind_COMPANION_KIND_TABLE && os.Geteuid() == 0 && sandbox.PathToShow(filepath.Join(path, "part"), "") != "" {
+		if c.GetKind() == volleyv1.CompanionKind_COMPANION_KIND_TABLE && p.cfg.tasksHaveOtherUser() && sandbox.PathToShow(filepath.Join(path, "part"), "") != "" {
 			return fmt.Errorf("%s would be lost, since every task has temporary directories of its own: choose a shared folder or s3://", path)
 		}
 	}
