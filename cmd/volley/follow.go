@@ -159,7 +159,7 @@ func commandExitError(ctx context.Context, s *session, j *volleyv1.Job) error {
 // job has ended either way.
 func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) progress.Report {
 	r := progress.Report{
-		Job: job, Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
+		Job: job, Table: spec.GetResults(), Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
 		Style: a.outStyle(), Width: a.width(a.out), Outputs: outputsHint(job, spec),
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -92,6 +93,11 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 // printFailuresOf writes the table of failures of the first few failed jobs to stderr.
 func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) error {
 	const most = 10
+	for _, j := range jobs {
+		if failure := j.GetCompanionError(); failure != "" {
+			fmt.Fprintf(a.err, "job %s: %s\n", j.GetId(), render.Clean(failure))
+		}
+	}
 	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() == 0 })
 	for _, j := range failed[:min(len(failed), most)] {
 		d, jobErr := s.Job(ctx, client.Ref{ID: j.GetId()})

@@ -27,6 +27,7 @@ import (
 func gatedMap(dir string) string {
 	return fmt.Sprintf(`name: label
 map: {over: in.csv}
+env: {N: "{n}", PADDED: "{index:03d}"}
 results: {to: out, format: jsonl}
 reuse: {ignore: [%[1]s/open]}
 run: |
@@ -102,14 +103,19 @@ func TestResultTableFailsAndIsNoInput(t *testing.T) {
 	f := newFolder(t)
 	f.write("data.txt", "x")
 	f.write("a.yaml", "array: 2\nrun: 'true'\ninputs: [.]\nresults: {to: made/out, format: jsonl}\n")
-	wantExitAndText(f, 0, "", "run", "a.yaml")
+	wantExitAndText(f, 0, "made/out/*.jsonl", "run", "a.yaml")
 	wantExitAndText(f, 0, "2 done before", "run", "a.yaml")
 	wantExitAndText(f, 1, `has the table of the job "a"`, "run", "a.yaml", "--set", "name=b")
 	wantExitAndText(f, 0, "The table of results is incomplete", "why", "b")
+	wantExitAndText(f, 1, "The table of results is incomplete", "wait", "b")
 	os.RemoveAll(filepath.Join(f.dir, "made"))
 	wantExitAndText(f, 0, "its table of results is queued again", "rerun", "b")
 	wantExitAndText(f, 0, "", "wait", "b")
 	wantTableRows(t, filepath.Join(f.dir, "made"), `{"index":0} {"index":1}`)
+
+	f.write("trial.yaml", "sweep: {params: {x: [1]}}\nrun: 'true'\nmetric: {name: loss, goal: min}\nstop: asha\nresults: {to: out, format: jsonl}\n")
+	wantExitAndText(f, 0, "", "run", "trial.yaml")
+	wantTableRows(t, f.dir, `{"x":1,"stoppedEarly":false}`)
 
 	for keys, refusal := range map[string]string{
 		"results: {to: out}":                                "is for arrays",

@@ -302,7 +302,9 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 	if p.cfg.RemoteShell == "" {
 		return errors.New("this worker does not know the program volley: set RemoteShell in its Config")
 	}
-	if prep.program = p.cfg.RemoteShell; p.cfg.Sandbox == nil {
+	prep.program = p.cfg.RemoteShell
+	prep.env = nil // the variables with placeholders: it has no point
+	if p.cfg.Sandbox == nil {
 		return nil
 	}
 	for _, path := range c.GetPaths() {

@@ -37,6 +37,8 @@ type Report struct {
 	SkipsRecords  bool
 	// RanksRecords is set if Top and Ranked are about records instead of tasks.
 	RanksRecords bool
+	// Table is the job's `results`, or nil.
+	Table *volleyv1.ResultTable
 	// Hint suggests a change to the job file that would fix the failures.
 	Hint string
 	// Files describes where the tasks have left files. If it is empty, no line is printed.
@@ -119,6 +121,9 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
+	}
+	if r.Table != nil && c.GetSucceeded() > 0 && j.CompanionError == "" {
+		fmt.Fprintf(&b, "  table in %s/*.%s\n", render.Clean(r.Table.GetTo()), r.Table.GetFormat())
 	}
 	// The table of failures says more than the reason of the whole job.
 	if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {

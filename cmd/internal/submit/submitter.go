@@ -76,6 +76,9 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 	if s.Embedded == nil && j.Spec.GetWorkdir() == "" {
 		warnings = append(warnings, largeFileWarnings(j.Spec)...)
 	}
+	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && sandbox.PathToShow(to+"/part", "") != "" {
+		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
+	}
 	if j.LocalImage == nil || j.options.DryRun {
 		return warnings, nil
 	}
