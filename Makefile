@@ -225,8 +225,17 @@ aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake
 	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/with-$$p/requirements.txt); done
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
+# The folders whose Python is checked. Add each new one.
+CHECKED_PYTHON := bench/tables examples/paper
+
+.PHONY: lint-python
+lint-python: ## Lint and type-check Python
+	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt)
+	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON)
+	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
+
 .PHONY: lint
-lint: $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go and protobuf
+lint: lint-python $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go, protobuf and Python
 	CGO_ENABLED=0 GOGC=300 $(GOLANGCI_LINT) run ./...
 	@# With -trimpath, what cgo has generated in another checkout is reused, and names files that may be gone.
 	if [ $(CGO) = 1 ]; then CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI_LINT) run ./worker/gpu ./bench/gpu; fi
