@@ -552,7 +552,7 @@ func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
 		{Name: "total", Value: c.Total}, {Name: "reused", Value: c.Reused}, {Name: "done", Value: c.Done}, {Name: "failed", Value: c.Failed}, {Name: "errors", Value: failures},
 	}
 	if note := progress.GrowthText(j); note != "" {
-		records = append(records, render.Field{Name: "growth_note", Value: note})
+		records = append(records, render.Field{Name: "growthNote", Value: note})
 	}
 	return append(outcomeObject(j), render.Field{Name: "records", Value: records})
 }

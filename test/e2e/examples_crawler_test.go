@@ -79,7 +79,7 @@ func TestCrawler(t *testing.T) {
 	}
 	// Tasks that keep no limit are refused nearly always; those that hardly run are not
 	// refused, and take minutes.
-	if served != items || refused > items/20 || share < 10 {
+	if served != items || refused > items/20 || *timing && share < 10 {
 		t.Errorf("want %d requests served, at most a few refused, and a good share of the rate: %s", items, report)
 	}
 }

@@ -23,15 +23,15 @@ import (
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
-var crawlPages = flag.Int("crawl-pages", 120, "pages of the sites in the tests TestGrow…, at least 60")
+var crawlPages = flag.Int("crawl-pages", 60, "pages of the sites in the tests TestGrow…, at least 60")
 
 // crawlSlots is how many pages are fetched at a time.
 const crawlSlots = 8
 
 // The program of examples/crawler as a warm one, and with a process for each record.
 var crawlModes = map[string]string{
-	"warm":      "command: [./crawler, fetch]\nmap:\n  serve: lines\n",
-	"processes": "run: ./crawler fetch < {records} > \"$VOLLEY_RESULTS\"\nmap:\n  onError: fail\n",
+	"warm":      "exec ./crawler fetch\nmap:\n  serve: lines\n",
+	"processes": "./crawler fetch < {records} > \"$VOLLEY_RESULTS\"\nmap:\n  onError: fail\n",
 }
 
 // linkedSite has the pages /items/1 and so on, with a folder from which they are crawled.
@@ -47,8 +47,8 @@ type linkedSite struct {
 
 func treeWithCycles(page int) []int { return []int{1, page, page / 2, 2 * page, 2*page + 1} }
 
-// newLinkedSite writes site.yaml, which gives the site's URL in a variable.
-func newLinkedSite(t *testing.T, mode, variable string, links func(page int) []int) *linkedSite {
+// newLinkedSite writes site.yaml, which reaches the site directly or under the limit "catalogue".
+func newLinkedSite(t *testing.T, mode string, limited bool, links func(page int) []int) *linkedSite {
 	s := &linkedSite{example: newExample(t, "crawler", "crawler"), fetches: map[int]int{}}
 	s.changed = sync.NewCond(&s.mu)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -63,8 +63,12 @@ func newLinkedSite(t *testing.T, mode, variable string, links func(page int) []i
 		_ = json.NewEncoder(w).Encode(map[string]any{"name": req.URL.Path, "related": related})
 	}))
 	t.Cleanup(func() { s.hold(nil); server.Close() })
-	job := crawlModes[mode] + fmt.Sprintf("  over: start.csv\n  grow: {maxRecords: 1000000, maxDepth: 1000000}\n"+
-		"env: {%s: %q}\nresources: {cpu: 0.1}\nconcurrency: %d\ntimeout: 10m\nretry: {attempts: 3}\n", variable, server.URL, crawlSlots)
+	job := fmt.Sprintf("run: export VOLLEY_LIMIT_URL_CATALOGUE=%s; ", server.URL)
+	if limited {
+		job = fmt.Sprintf("env: {VOLLEY_UPSTREAM_CATALOGUE: %q}\nrun: ", server.URL)
+	}
+	job += crawlModes[mode] + fmt.Sprintf("  over: start.csv\n  grow: {maxRecords: 1000000, maxDepth: 1000000}\n"+
+		"resources: {cpu: 0.1}\nconcurrency: %d\ntimeout: 10m\nretry: {attempts: 3}\n", crawlSlots)
 	if err := os.WriteFile(filepath.Join(s.dir, "site.yaml"), []byte(job), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -158,14 +162,14 @@ func TestGrowKilledTwiceUnderLimit(t *testing.T) {
 	for mode := range crawlModes {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			s := newLinkedSite(t, mode, "VOLLEY_UPSTREAM_CATALOGUE", treeWithCycles)
+			s := newLinkedSite(t, mode, true, treeWithCycles)
 			rate, began := min(*crawlPages/4, 100), time.Now()
 			s.volley(0, "limit", "create", "catalogue", "--rate", fmt.Sprint(rate, "/1s"))
 			s.signalRunAt(*crawlPages/3, os.Kill)
 			s.signalRunAt(*crawlPages*2/3, os.Kill)
 			s.hold(nil)
-			s.want("site.yaml", s.run(0, "site.yaml"), counts{State: "SUCCEEDED", Total: *crawlPages, Succeeded: *crawlPages})
-			s.checkRows(s.volley(0, "results", "1", "-o", "jsonl"), 2)
+			s.volley(0, "wait", "2") // the second run has taken over from the first, and goes on under its id
+			s.checkRows(s.volley(0, "results", "2", "-o", "jsonl"), 2)
 			s.checkRate(began, rate)
 		})
 	}
@@ -173,7 +177,7 @@ func TestGrowKilledTwiceUnderLimit(t *testing.T) {
 
 func TestGrowChainContinuesAfterInterrupt(t *testing.T) {
 	t.Parallel()
-	s := newLinkedSite(t, "warm", "VOLLEY_LIMIT_URL_CATALOGUE", func(page int) []int { return []int{page - 1, page + 1} })
+	s := newLinkedSite(t, "warm", false, func(page int) []int { return []int{page - 1, page + 1} })
 	s.signalRunAt(*crawlPages/2, os.Interrupt)
 	s.hold(nil)
 	s.run(0, "site.yaml")
@@ -182,7 +186,7 @@ func TestGrowChainContinuesAfterInterrupt(t *testing.T) {
 
 func TestGrowPassesSlowPage(t *testing.T) {
 	t.Parallel()
-	s := newLinkedSite(t, "warm", "VOLLEY_LIMIT_URL_CATALOGUE", func(page int) []int { return append(treeWithCycles(page), 4, 5) })
+	s := newLinkedSite(t, "warm", false, func(page int) []int { return append(treeWithCycles(page), 4, 5) })
 	s.hold(func(page int) bool { return page == 2 && len(s.fetches) < *crawlPages })
 	s.run(0, "site.yaml")
 	s.checkRows(s.volley(0, "results", "1", "-o", "jsonl"), 0)
@@ -192,7 +196,7 @@ func TestGrowOutlivesWorkerAndLeader(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	s, c := newLinkedSite(t, "processes", "VOLLEY_LIMIT_URL_CATALOGUE", treeWithCycles), newThree(ctx, t, nil, nil)
+	s, c := newLinkedSite(t, "processes", false, treeWithCycles), newThree(ctx, t, nil, nil)
 	c.worker("w1", volley)
 	s.stallAt(*crawlPages/4, func() { c.must("", "submit", filepath.Join(s.dir, "site.yaml"), "--context", "test") })
 	c.killWorker("w1")

@@ -67,6 +67,9 @@ func (p *Plain) Update(s State, now time.Time) {
 	p.meter.Observe(now, work)
 	done, size := finished(work), max(total, 1)
 	tenth := uint64(float64(done) / float64(size) * 10)
+	if s.Job.GetRecords().GetGrowing() {
+		tenth = p.tenth // the share that is done goes up and down
+	}
 	if !p.started && !s.Stopping {
 		// Tasks that ended before the first update are not progress.
 		p.started, p.last, p.tenth, p.shown = true, now, tenth, done

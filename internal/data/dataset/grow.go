@@ -23,7 +23,7 @@ func CheckGrow(spec *volleyv1.JobSpec, seeds *Reader) error {
 	case m.GetGrow() == nil:
 		return nil
 	case most < data.GetRecords() || most > MaxGrownRecords:
-		return fmt.Errorf("map.grow.maxRecords is %d: %d, the records of map.over, to %d are possible", most, data.GetRecords(), MaxGrownRecords)
+		return fmt.Errorf("map.grow.maxRecords is %d: it must be from %d (the records of map.over) to %d", most, data.GetRecords(), MaxGrownRecords)
 	case m.GetShard() != nil:
 		conflict = "map.shard: each record starts as soon as it is found; use map.serve to save the start of a process"
 	case seeds.set.isFiles():
