@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -28,6 +29,7 @@ import (
 
 // jobDescriber serves DescribeJobs.
 type jobDescriber struct {
+	live    *livehistory.Store
 	engine  Engine
 	workers Workers
 	images  *dispatch.Images
@@ -113,10 +115,10 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	for counts, chunks := range mayLackRows {
 		counts.HasRows = containsRow(ctx, jd.outputs.Blobs, chunks)
 	}
-	for c, h := range running {
-		now := jd.workers.Task(h.worker, h.ref)
-		if c.Saving = now.Saving; now.Interim.GetOutput() != "" {
-			c.Output, c.Metric = now.Interim.GetOutput(), now.Interim.Metric
+	for n, d := range out.Jobs {
+		if t, ok := running[d.Child]; ok {
+			d.Child.Saving = jd.workers.Task(t.worker, t.ref).Saving
+			newLatestValues(jd.workers, jd.live, specs[n].GetMetric()).fill(d.Child, t)
 		}
 	}
 	if len(out.Jobs) == 1 && out.Jobs[0].GetChild() != nil {

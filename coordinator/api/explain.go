@@ -123,7 +123,7 @@ func explainEarlyStop(out *volleyv1.ExplainJobResponse, j *state.Job, task *uint
 	}
 	if stop := state.EarlyStopOf(j, *task); stop != nil {
 		out.Reason = fmt.Sprintf("task %s was stopped early %s", indexedID(j, *task), render.EarlyStop(stop, j.Spec.GetMetric().GetName()))
-		out.Remedy = "to let stopped tasks finish, run the job again without `stop`"
+		out.Remedy = "to let stopped tasks finish, run the job again without `stop`; stop.minStep and stop.maxStep limit where it acts"
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -23,6 +24,7 @@ import (
 
 // resultLister lists the tasks of a job with their results.
 type resultLister struct {
+	live    *livehistory.Store
 	workers Workers
 	engine  Engine
 	points  *points.Cache
@@ -134,7 +136,7 @@ func (l *resultLister) newReader(ctx context.Context, need request.Access, id st
 		}
 		id = request.FormatID(job)
 	}
-	r := &rowReader{engine: l.engine, workers: l.workers, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
+	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
 	for _, st := range states {
 		switch st {
 		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
@@ -148,6 +150,7 @@ func (l *resultLister) newReader(ctx context.Context, need request.Access, id st
 	}); err != nil {
 		return nil, err
 	}
+	r.latest = newLatestValues(l.workers, l.live, spec.GetMetric())
 	var err error
 	if r.points, err = l.points.Get(r.job, spec); err == nil {
 		r.dataErr = r.points.OpenData(ctx, l.outputs.Blobs)
@@ -160,7 +163,7 @@ const maxScan = 20_000
 
 // rowReader reads the tasks of one job, page by page.
 type rowReader struct {
-	workers Workers
+	latest  latestValues
 	engine  Engine
 	outputs *jobresults.OutputStore
 	job     uint64
@@ -213,9 +216,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	r.renderParams(out)
 	r.outputs.Fill(ctx, stored)
 	for c, t := range running {
-		if now := r.workers.Task(t.worker, t.ref).Interim; now.GetOutput() != "" {
-			c.Output, c.Metric = now.GetOutput(), now.Metric
-		}
+		r.latest.fill(c, t)
 	}
 	return out, err
 }

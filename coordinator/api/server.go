@@ -163,9 +163,9 @@ func New(c Config) *Server {
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
-			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
-			resultLister:  &resultLister{engine: c.Engine, workers: c.Workers, points: cache, outputs: outputs},
+			resultLister:  &resultLister{engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs},
 			explainer:     explains,
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,

@@ -37,7 +37,7 @@ run: |
 array: 3
 workdir: .
 metric: {name: loss, goal: min, pattern: 'loss=(\S+)'}
-stop: {rule: asha, minStep: 2, factor: 2}
+stop: {rule: asha, minStep: 2, maxStep: 9, factor: 2}
 `)
 	if out, code := c.cli("submit", file); code != 0 {
 		t.Fatal(out)
@@ -48,7 +48,9 @@ stop: {rule: asha, minStep: 2, factor: 2}
 	c.running[c.leader(3)].kill()
 	c.worker("w", volley)
 	await(before, history...)
-	await("\n2,9,RUNNING,", "results", "fit", "-o", "csv")
+	if out, _ := c.cli("results", "fit", "-o", "csv"); !strings.Contains(out, "\n2,9,RUNNING,") {
+		t.Errorf("the results lack the latest value:\n%s", out)
+	}
 
 	c.write("go", "")
 	began := time.Now()

@@ -755,6 +755,7 @@ func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
 			p.log.Error("no socket for an adopted task; what it reports there is lost", "error", err)
 		}
 	}
+	t.socket.Store(sock)
 	s := newSlot(p, x.Slot, sock)
 	s.selectLauncher(true)
 	if err := s.out.Resume(x.outputRef(), x.place); err != nil {

@@ -151,7 +151,7 @@ func (t *Task) HasStarted() bool { return t.started.Load() }
 func (t *Task) Sample() tasksample.Task {
 	sample := tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
 	if socket := t.socket.Load(); socket != nil {
-		sample.Reports = socketReports{socket, &t.Metrics, t.Spec.GetMetric().GetName()}
+		sample.Reports = socketReports{socket, t.Spec.GetMetric().GetName()}
 	}
 	return sample
 }
@@ -342,14 +342,13 @@ type StartSignal struct {
 	Wake func()
 }
 
-// socketReports gives the sampler what a task has written to its socket, and the metrics that it has printed.
+// socketReports gives the sampler what a task has written to its socket.
 type socketReports struct {
-	socket  *tasksocket.Socket
-	tracker *taskmetrics.Tracker
-	metric  string // the name of the job's metric
+	socket *tasksocket.Socket
+	metric string // the name of the job's metric
 }
 
 func (s socketReports) Interim() tasksample.InterimResult {
-	r := s.tracker.AddPrinted(s.socket.Interim(s.metric))
+	r := s.socket.Interim(s.metric)
 	return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
 }

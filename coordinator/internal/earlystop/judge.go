@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -45,10 +46,11 @@ type judgedJob struct {
 
 // task is one whose values go into the table of its job.
 type task struct {
-	table   *stoprule.Table
-	index   uint64
-	lease   uint64 // 0: it has ended
-	history jobresults.HistorySource
+	table    *stoprule.Table
+	index    uint64
+	lease    uint64 // 0: it has ended
+	history  jobresults.HistorySource
+	finished bool // it has run to its end and succeeded
 }
 
 // Run works until ctx ends.
@@ -88,6 +90,9 @@ func (g *Judge) judgeAll(ctx context.Context, keys []livehistory.Key) error {
 		if reached := t.table.Record(t.index, h.MainSeries()); reached && t.lease != 0 {
 			atRung = append(atRung, t)
 		}
+		if t.finished {
+			t.table.NoteFinished(t.index)
+		}
 	}
 	var stops []engine.Command
 	for _, t := range atRung {
@@ -120,7 +125,7 @@ func (g *Judge) tasksToRecord(st *state.State, keys []livehistory.Key) (tasks []
 			seen[j.ID] = true
 			tasks = g.appendEnded(tasks, st, j)
 		}
-		tasks = append(tasks, task{g.jobs[j.ID].table, key.Index, l.ID, jobresults.HistorySourceOf(st, j, key.Index, l)})
+		tasks = append(tasks, task{g.jobs[j.ID].table, key.Index, l.ID, jobresults.HistorySourceOf(st, j, key.Index, l), false})
 	}
 	return tasks
 }
@@ -140,7 +145,8 @@ func (g *Judge) appendEnded(tasks []task, st *state.State, j *state.Job) []task 
 	ended.Subtract(&job.ended)
 	job.ended.Union(&ended)
 	for i := range ended.All() {
-		tasks = append(tasks, task{job.table, i, 0, jobresults.HistorySourceOf(st, j, i, nil)})
+		finished := j.TaskState(st, i) == volleyv1.JobState_JOB_STATE_SUCCEEDED && state.EarlyStopOf(j, i) == nil
+		tasks = append(tasks, task{job.table, i, 0, jobresults.HistorySourceOf(st, j, i, nil), finished})
 	}
 	return tasks
 }

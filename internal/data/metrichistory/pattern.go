@@ -4,6 +4,7 @@ package metrichistory
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -25,8 +26,8 @@ const (
 
 var (
 	terminalCodes = lazyregexp.New(`\x1b\[[0-9;?]*[A-Za-z]`)
-	// leadingNumber accepts "0.25]" and "0.25,acc=1", but not "0,25", "1/3" or "1.5k", which would be misread.
-	leadingNumber = lazyregexp.New(`(?i)^[\s'"]*([-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan|inf(?:inity)?))(?:$|\s|\W$|\W\D)`)
+	// leadingNumber accepts "0.25]", "tensor(0.25)" and "0.25,acc=1", but not "0,25", "1/3" or "1.5k", which would be misread.
+	leadingNumber = lazyregexp.New(`(?i)^[\s'"]*(?:[a-z][\w.]*\()?([-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan|inf(?:inity)?))(?:$|\s|\W$|\W\D)`)
 )
 
 // Pattern is a compiled volleyv1.Metric.pattern.
@@ -83,12 +84,16 @@ func (p *Pattern) Finds(name string) bool { return name != stepGroup && slices.C
 type Scanner struct {
 	Pattern *Pattern
 	History *History
-	// Problem is the first reason why a value was lost, and NotNumber a metric that had other text. The
-	// second is common: "loss=mse" among the settings.
-	Problem   error
-	NotNumber string
+	// Problem is the first reason why a value was lost.
+	Problem error
+	// NotNumber is a metric whose last match was other text. AfterNumber is set if numbers came before that: else it
+	// may be "loss=mse" among the settings.
+	NotNumber   string
+	AfterNumber bool
 
-	line []byte // without its end so far; at most maxLine+1 bytes
+	hasNumber bool
+	step      string // the last that was printed, which may be on a line of its own
+	line      []byte // without its end so far; at most maxLine+1 bytes
 	// drawn has the groups of the last match if no newline has come since: a progress bar repeats them.
 	drawn []string
 }
@@ -96,7 +101,7 @@ type Scanner struct {
 // Write takes the next part of the stream. It never fails.
 func (s *Scanner) Write(b []byte) (int, error) {
 	for rest := b; len(rest) > 0; {
-		end := bytes.IndexAny(rest, "\r\n")
+		end := bytes.IndexAny(rest, "\r\n\b")
 		if end < 0 {
 			s.appendToLine(rest)
 			break
@@ -125,33 +130,52 @@ func (s *Scanner) EndLine() {
 	if strings.Contains(line, "\x1b") {
 		line = terminalCodes.ReplaceAllString(line, "")
 	}
-	match := s.Pattern.re.FindStringSubmatch(line)
-	if match == nil || slices.Equal(match[1:], s.drawn) {
+	matches := s.Pattern.re.FindAllStringSubmatch(line, -1)
+	if matches == nil {
 		return
 	}
-	s.drawn = match[1:]
-	if err := s.addGroups(match[1:]); s.Problem == nil {
+	groups := matches[0][1:]
+	for _, later := range matches[1:] { // of other alternatives
+		for i := range groups {
+			groups[i] = cmp.Or(groups[i], later[i+1])
+		}
+	}
+	if slices.Equal(groups, s.drawn) {
+		return
+	}
+	s.drawn = groups
+	if err := s.addGroups(groups); s.Problem == nil {
 		s.Problem = err
 	}
 }
 
 func (s *Scanner) addGroups(groups []string) (err error) {
-	step := uint64(NoStep)
 	for i, name := range s.Pattern.names {
-		if name == stepGroup && groups[i] != "" {
-			v, _ := parseNumber(groups[i])
-			if step, err = ToStep(v); err != nil {
-				return err
-			}
+		if name == stepGroup {
+			s.step = cmp.Or(groups[i], s.step)
+		}
+	}
+	step := uint64(NoStep)
+	if s.step != "" {
+		v, _ := parseNumber(s.step)
+		if step, err = ToStep(v); err != nil {
+			return err
 		}
 	}
 	for i, name := range s.Pattern.names {
 		if name == "" || name == stepGroup || groups[i] == "" {
 			continue
 		}
-		if v, ok := parseNumber(groups[i]); !ok {
-			s.NotNumber = name
-		} else if lost := s.History.Add(name, step, v); lost != nil {
+		v, ok := parseNumber(groups[i])
+		if !ok {
+			s.NotNumber, s.AfterNumber = name, s.hasNumber
+			continue
+		}
+		s.hasNumber = true
+		if name == s.NotNumber {
+			s.NotNumber, s.AfterNumber = "", false
+		}
+		if lost := s.History.Add(name, step, v); lost != nil {
 			err = lost
 		}
 	}

@@ -103,10 +103,18 @@ func (r Rule) value(cost float64) float64 {
 
 // Table has the values of one job's tasks at its rungs. It is not safe for concurrent use.
 type Table struct {
-	rule  Rule
-	rungs []uint64
-	costs [][]float64 // of each rung, ascending
-	tasks map[uint64]position
+	rule   Rule
+	rungs  []uint64
+	values [][]rungValue // of each rung, by ascending cost
+	// finalSteps are those at which tasks have finished.
+	finalSteps map[uint64]bool
+	tasks      map[uint64]position
+}
+
+// rungValue is a task's first value at or after a rung.
+type rungValue struct {
+	step uint64
+	cost float64
 }
 
 // position is where a task stands.
@@ -121,7 +129,7 @@ type position struct {
 // NewTable returns an empty table.
 func NewTable(r Rule) *Table {
 	rungs := r.Rungs()
-	return &Table{rule: r, rungs: rungs, costs: make([][]float64, len(rungs)), tasks: map[uint64]position{}}
+	return &Table{rule: r, rungs: rungs, values: make([][]rungValue, len(rungs)), finalSteps: map[uint64]bool{}, tasks: map[uint64]position{}}
 }
 
 // Record takes all values that a task has so far, and reports whether it has reached another rung. s may be nil.
@@ -131,8 +139,8 @@ func (t *Table) Record(task uint64, s *volleyv1.MetricSeries) (atRung bool) {
 		cost := t.rule.cost(s.Values[i])
 		best, p.lastStep = min(best, cost), step
 		for ; p.rungs < len(t.rungs) && t.rungs[p.rungs] <= step; p.rungs++ {
-			at, _ := slices.BinarySearch(t.costs[p.rungs], cost)
-			t.costs[p.rungs] = slices.Insert(t.costs[p.rungs], at, cost)
+			at, _ := slices.BinarySearchFunc(t.values[p.rungs], cost, func(v rungValue, cost float64) int { return cmp.Compare(v.cost, cost) })
+			t.values[p.rungs] = slices.Insert(t.values[p.rungs], at, rungValue{step, cost})
 			p.step, p.cost, p.bestCost, atRung = step, cost, best, true
 		}
 	}
@@ -140,13 +148,33 @@ func (t *Table) Record(task uint64, s *volleyv1.MetricSeries) (atRung bool) {
 	return atRung
 }
 
+// NoteFinished says that a recorded task has run to its end. Unless the rule has a maxStep, others at its last step
+// are spared: they are probably about to end too.
+func (t *Table) NoteFinished(task uint64) {
+	t.finalSteps[t.tasks[task].lastStep] = t.rule.maxStep == metrichistory.MaxStep
+}
+
+// costsUpTo returns the costs at a rung, ascending, without those of tasks that report less often and were further
+// than step by then. A sixteenth further is within what thinning moves a value.
+func (t *Table) costsUpTo(rung int, step uint64) (costs []float64) {
+	for _, v := range t.values[rung] {
+		if v.step <= step+step/16 {
+			costs = append(costs, v.cost)
+		}
+	}
+	return costs
+}
+
 // Judge compares a task with the others at its last rung; nil: it goes on. So does a tie, and NaN never does.
 func (t *Table) Judge(task uint64) *volleyv1.EarlyStop {
 	p, r := t.tasks[task], t.rule
-	if p.rungs == 0 || p.lastStep >= r.maxStep || len(t.costs[p.rungs-1]) < r.minTasks {
+	if p.rungs == 0 || p.lastStep >= r.maxStep || t.finalSteps[p.lastStep] {
 		return nil
 	}
-	all, diverged := t.costs[p.rungs-1], math.IsInf(p.cost, 1)
+	all, diverged := t.costsUpTo(p.rungs-1, p.step), math.IsInf(p.cost, 1)
+	if len(all) < r.minTasks {
+		return nil
+	}
 	cost, cutoff := p.cost, all[(len(all)-1)/r.factor]
 	if r.method == median {
 		cutoff = medianWithout(all, p.cost)

@@ -55,6 +55,21 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+func TestNoStopByLaterStepsOrAtTheEnd(t *testing.T) {
+	t.Parallel()
+	table := NewTable(Of(jobWith(&volleyv1.StopRule{Method: asha}, volleyv1.Goal_GOAL_MIN)))
+	for task, step := range []uint64{200, 200, 100, 200} {
+		table.Record(uint64(task), &volleyv1.MetricSeries{Steps: []uint64{step}, Values: []float64{float64(task)}})
+	}
+	if early, late := table.Judge(2), table.Judge(3); early != nil || late == nil {
+		t.Errorf("at step 100: %v; at step 200: %v", early, late)
+	}
+	table.NoteFinished(0)
+	if stop := table.Judge(3); stop != nil {
+		t.Errorf("at the last step: %v", stop)
+	}
+}
+
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*volleyv1.JobSpec){

@@ -5,6 +5,7 @@ package taskmetrics
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -78,12 +79,16 @@ func (l *logMetrics) finish(report *selfreport.Report) {
 	if err := l.read(true); err != nil {
 		report.Remark("metric.pattern: the log cannot be read: " + err.Error())
 	}
-	report.MergePrinted(l.history.Series())
+	results := l.history.Series()
 	for i := range l.scanners {
-		if s := &l.scanners[i]; s.Problem != nil {
+		s := &l.scanners[i]
+		if s.Problem != nil {
 			report.Remark("metric.pattern: " + s.Problem.Error())
-		} else if s.NotNumber != "" && l.history.MainSeries() == nil {
-			report.Remark(fmt.Sprintf("metric.pattern: what it finds for %s is not a plain number", s.NotNumber))
+		}
+		if s.AfterNumber || s.NotNumber != "" && l.history.MainSeries() == nil {
+			report.Remark(fmt.Sprintf("metric.pattern: its last match for %s is not a plain number", s.NotNumber))
+			results = slices.DeleteFunc(results, func(m *volleyv1.MetricSeries) bool { return m.GetName() == s.NotNumber }) // an earlier value is stale
 		}
 	}
+	report.MergePrinted(results)
 }

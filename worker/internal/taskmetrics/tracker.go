@@ -80,20 +80,6 @@ func (t *Tracker) End(report *selfreport.Report, succeeded bool) *volleyv1.Histo
 	return a.updateOf(all, true)
 }
 
-// AddPrinted returns an interim summary with the last values that the attempt has printed.
-func (t *Tracker) AddPrinted(interim selfreport.Summary) selfreport.Summary {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	log := t.current.log
-	if log == nil {
-		return interim
-	}
-	var all selfreport.Report
-	_ = all.MergeLine(slices.Concat([]byte(`{"result":`), interim.Output, []byte("}"))) // it fails if there is no output
-	all.MergePrinted(log.history.Series())
-	return all.Interim(log.history.Main)
-}
-
 // AtCheckpoint returns what to report with a checkpoint; nil: nothing.
 func (t *Tracker) AtCheckpoint() *volleyv1.HistoryUpdate {
 	t.mu.Lock()
