@@ -33,6 +33,9 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 		if err != nil {
 			return "", err
 		}
+		if result.GetStopped() != nil { // its values are not final
+			continue
+		}
 		if result.GetParams() == "" { // else the tasks of an array could not be told apart
 			result.Params = `{"task":` + strconv.FormatUint(result.GetIndex(), 10) + "}"
 		}
