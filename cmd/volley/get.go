@@ -7,20 +7,24 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/download"
+	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 type getOptions struct {
 	best          uint64
-	to            string
+	to, where     string
 	list, restore bool
 }
 
@@ -35,7 +39,8 @@ outputs belong to records, INDEX is the number of a record.
 
 The files of one result (JOB:INDEX, --best 1, a job with one task) go into the
 current folder. Otherwise each result gets a folder NAME-ID/INDEX, or DIR/INDEX.
-A file that exists is replaced, unless it has the same content.`,
+A file with other content is replaced only with --to or --restore.
+--list shows the parameters of each index.`,
 		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
@@ -53,6 +58,7 @@ A file that exists is replaced, unless it has the same content.`,
 	f := c.Flags()
 	f.Uint64Var(&o.best, "best", 0, "only the `N` best results by the job's metric")
 	f.StringVar(&o.to, "to", "", "write into this `DIR`, or under an s3:// URL")
+	f.StringVar(&o.where, "where", "", "only the results for which this `expression` is true, as in volley results")
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
 	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to")
 	c.MarkFlagsMutuallyExclusive("to", "restore")
@@ -69,6 +75,10 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		return err
 	}
 	job := selection.Job.GetJob()
+	selection.OnClash = clashWarner(a)
+	if o.where != "" {
+		selection.Where = func(rows download.Results) download.Results { return resultsWhere(a, selection.Job, rows, o.where) }
+	}
 	results, err := selection.List(ctx, s.Client)
 	if err != nil {
 		return err
@@ -77,12 +87,17 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		fmt.Fprintf(a.err, "job %s has not ended: these are the outputs so far\n", job.GetId())
 	}
 	if len(results) == 0 {
-		return &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has no such outputs: only what has succeeded has any, see `volley results %s`", args[0], job.GetId())}
+		return &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has no such outputs: `volley results %s` shows what has failed, or has kept no file", args[0], job.GetId())}
 	}
 	var rows []*volleyv1.Child
 	for _, result := range results {
 		for _, f := range result.GetFiles() {
-			rows = append(rows, &volleyv1.Child{Index: result.GetIndex(), State: volleyv1.JobState_JOB_STATE_SUCCEEDED, Metric: result.Metric, Files: []*volleyv1.OutputFile{f}})
+			rows = append(rows, &volleyv1.Child{Index: result.GetIndex(), State: volleyv1.JobState_JOB_STATE_SUCCEEDED, Params: result.GetParams(), Metric: result.Metric, Files: []*volleyv1.OutputFile{f}})
+		}
+	}
+	if !o.list && !o.restore && o.to == "" {
+		if err := checkReplacesNothing(ctx, rows, selection.Folder); err != nil {
+			return err
 		}
 	}
 	var copied download.Totals
@@ -95,7 +110,7 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		return printList(a, format, "outputs", outputListing(!o.list), render.Slice(rows))
 	}
 	for _, result := range results[:min(o.best, uint64(len(results)))] {
-		a.printf("index %d: %s %s\n", result.GetIndex(), render.Clean(job.GetMetric().GetName()), render.Number(result.GetMetric()))
+		a.printf("index %d: %s %s  %s\n", result.GetIndex(), render.Clean(job.GetMetric().GetName()), render.Number(result.GetMetric()), render.Params(result.GetParams()))
 	}
 	a.printf("%s (%s) written to %s", render.Plural(copied.Files, "file"), render.Bytes(copied.Bytes),
 		render.Clean(cmp.Or(selection.Folder, selection.Job.GetSpec().GetOutputs().GetTo())))
@@ -138,6 +153,37 @@ func selectOutputs(ctx context.Context, s *session, args []string, o getOptions)
 	return selection, err
 }
 
+// resultsWhere returns the rows for which an expression is true, in their order.
+func resultsWhere(a *app, d *volleyv1.JobDetail, rows download.Results, where string) download.Results {
+	kind := export.Tasks
+	if sharding.HasRecordOutputs(d.GetSpec()) {
+		kind = export.Records
+	}
+	return func(yield func(*volleyv1.Child, error) bool) {
+		t, err := query.Load(rows, kind, d.GetJob().GetMetric())
+		if err == nil {
+			defer t.Close()
+			err = applyWhere(a, t, where)
+		}
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		t.Results()(yield)
+	}
+}
+
+// checkReplacesNothing protects the user's files in a folder that the user has not named. Each row has one file.
+func checkReplacesNothing(ctx context.Context, rows []*volleyv1.Child, folder string) error {
+	for _, row := range rows {
+		f := row.GetFiles()[0]
+		if _, err := os.Lstat(f.GetDestination()); err == nil && !destination.HasContent(ctx, f.GetDestination(), f.GetSize(), f.GetDigest()) {
+			return refusedf("%s exists with other content: `--to %s` replaces it, or name another folder", render.Clean(f.GetDestination()), folder)
+		}
+	}
+	return nil
+}
+
 // outputListing is for results that have one file each.
 func outputListing(fetched bool) render.Listing[*volleyv1.Child] {
 	type row = *volleyv1.Child
@@ -152,5 +198,6 @@ func outputListing(fetched bool) render.Listing[*volleyv1.Child] {
 		{Name: "SIZE", Right: true, Cell: func(c row) string { return render.Bytes(c.Files[0].GetSize()) }},
 		{Name: "SHA-256", Wide: true, Cell: func(c row) string { return hex.EncodeToString(c.Files[0].GetDigest()) }},
 		{Name: "FILE", Cell: path},
+		{Name: "PARAMETERS", Sparse: true, Cell: func(c row) string { return render.Params(c.GetParams()) }},
 	}}
 }

@@ -37,7 +37,7 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		return nil
 	}
 	var copied download.Totals
-	results, err := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}}.List(ctx, s.Client)
+	results, err := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}, OnClash: clashWarner(a)}.List(ctx, s.Client)
 	if err == nil {
 		copied, err = copyOutputs(ctx, a, s, job.GetId(), results)
 	}
@@ -60,6 +60,17 @@ func warnOfMissingCopies(ctx context.Context, a *app, s *session, jobs []*volley
 				fmt.Fprintf(a.err, "warning: job %s: %s\n", j.GetId(), render.Clean(remark.GetReason()))
 				break
 			}
+		}
+	}
+}
+
+// clashWarner returns an OnClash that names the first few.
+func clashWarner(a *app) func(string, uint64, uint64) {
+	left := 5
+	return func(destination string, first, second uint64) {
+		if left > 0 {
+			left--
+			fmt.Fprintf(a.err, "warning: the indexes %d and %d both write %s, which gets the file of the first; `volley get --to DIR` fetches all\n", first, second, render.Clean(destination))
 		}
 	}
 }

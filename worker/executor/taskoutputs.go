@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -39,6 +40,7 @@ type taskOutputs struct {
 	ctx         context.Context
 	cancel      context.CancelFunc
 	interrupted atomic.Bool
+	keptAny     atomic.Bool            // of a record
 	files       []*volleyv1.OutputFile // of the task itself
 	tracker     *records.Tracker       // nil: the outputs are not those of records
 
@@ -224,6 +226,9 @@ func (o *taskOutputs) saveOfRecord(offset uint64) func() ([]*volleyv1.OutputFile
 			o.interrupted.Store(true)
 			return nil, records.ErrUnanswered
 		}
+		if len(files) > 0 {
+			o.keptAny.Store(true)
+		}
 		return files, err
 	}
 }
@@ -258,6 +263,9 @@ func (o *taskOutputs) close(r *Result) {
 	o.cancel()
 	o.slot.outputs = nil
 	r.Reason = joinReasons(r.Reason, o.saver.Warning())
+	if r.succeeded() && r.Reason == "" && len(o.dirs) > 0 && len(o.files) == 0 && !o.keptAny.Load() && o.task.MultiNode == nil {
+		r.Reason = "no output was kept: no file matches " + strings.Join(o.task.Spec.GetOutputs().GetFiles(), ", ")
+	}
 	if r.Abandoned || o.task.MultiNode != nil { // other ranks may still read them
 		return
 	}

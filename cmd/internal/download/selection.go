@@ -5,6 +5,7 @@ package download
 import (
 	"context"
 	"fmt"
+	"iter"
 	"path"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// Results are tasks or records. An error is the last element.
+type Results = iter.Seq2[*volleyv1.Child, error]
+
 // Selection says which outputs of a job are wanted, and where.
 type Selection struct {
 	Job *volleyv1.JobDetail
@@ -24,10 +28,14 @@ type Selection struct {
 	Index *uint64
 	// Best limits it to the best results by the job's metric; 0: no limit.
 	Best uint64
+	// Where narrows the results before Best does; nil: all count.
+	Where func(Results) Results
 	// Names are files, folders and globs, each of which must match; empty: all files.
 	Names []string
 	// Folder gets the files of one result, or a folder for each index if there may be several. Empty: the job's `to`.
 	Folder string
+	// OnClash is told of two results with one destination, which the submit could not foresee. The first gets it.
+	OnClash func(destination string, first, second uint64)
 }
 
 // IsOneResult reports whether the selection can have only one result, whatever the job's size. The ranks of a job
@@ -42,27 +50,39 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 		JobId: s.Job.GetJob().GetId(), Records: sharding.HasRecordOutputs(s.Job.GetSpec()), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED},
 	}
 	if s.Best > 0 {
-		req.Order, req.Limit = volleyv1.ResultOrder_RESULT_ORDER_METRIC, s.Best
+		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
 	}
-	matched, taken := make([]bool, len(s.Names)), map[string]bool{}
-	for row, err := range c.Results(ctx, req) {
+	if s.Where == nil {
+		req.Limit = s.Best
+	}
+	matched, taken := make([]bool, len(s.Names)), map[string]uint64{} // by destination, the index
+	rows, seen := c.Results(ctx, req), uint64(0)
+	if s.Where != nil {
+		rows = s.Where(rows)
+	}
+	for row, err := range rows {
 		if err != nil {
 			return nil, err
 		}
 		if s.Index != nil && row.GetIndex() < *s.Index {
 			continue
 		}
-		if s.Index != nil && row.GetIndex() > *s.Index {
+		seen++
+		if s.Index != nil && row.GetIndex() > *s.Index || s.Best > 0 && seen > s.Best {
 			break
 		}
-		result := &volleyv1.Child{Index: row.GetIndex(), Metric: row.Metric}
+		result := &volleyv1.Child{Index: row.GetIndex(), Params: row.GetParams(), Metric: row.Metric}
 		for _, f := range row.GetFiles() {
 			if f.Destination, err = s.destinationOf(row.GetIndex(), f); err != nil {
 				return nil, err
 			}
 			isSelected := s.markMatches(f.GetName(), matched)
-			if isSelected && f.Destination != "" && !taken[f.Destination] { // of several ranks, the first counts
-				result.Files, taken[f.Destination] = append(result.Files, f), true
+			switch other, isTaken := taken[f.Destination]; {
+			case !isSelected || f.Destination == "":
+			case !isTaken:
+				result.Files, taken[f.Destination] = append(result.Files, f), row.GetIndex()
+			case !s.IsOneResult(): // else they are ranks, and the first counts
+				s.OnClash(f.Destination, other, row.GetIndex())
 			}
 		}
 		if len(result.Files) > 0 {

@@ -29,6 +29,8 @@ type inputSource struct {
 	job *volleyv1.Job
 	// results are those that may be chosen, by index, also those that have failed.
 	results []*volleyv1.Child
+	// hasMatched says for `of: all` which entries of `files` some result has.
+	hasMatched map[string]bool
 }
 
 // readInputSource lists the results of the job or task with that id.
@@ -99,7 +101,9 @@ func (s *inputSource) filesOf(result *volleyv1.Child) (files []*volleyv1.OutputF
 			}
 			found = found || matches
 		}
-		if !found && result.GetStopped() != nil {
+		if s.GetOf() == volleyv1.InputChoice_INPUT_CHOICE_ALL { // a folder or glob may be empty in some results
+			s.hasMatched[wanted] = s.hasMatched[wanted] || found
+		} else if !found && result.GetStopped() != nil {
 			return nil, s.errorf("has stopped the task before it wrote %q", wanted)
 		} else if !found {
 			return nil, s.errorf("has no output %q: `volley get %s --list` names them", wanted, s.job.GetId())
@@ -110,6 +114,7 @@ func (s *inputSource) filesOf(result *volleyv1.Child) (files []*volleyv1.OutputF
 
 // commonFiles returns the files of the one result, or of all that have run to their end.
 func (s *inputSource) commonFiles() (all []*volleyv1.OutputFile, _ error) {
+	s.hasMatched = map[string]bool{}
 	for _, result := range s.results {
 		isComplete := result.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && result.GetStopped() == nil
 		if !isComplete && len(s.results) > 1 {
@@ -120,6 +125,11 @@ func (s *inputSource) commonFiles() (all []*volleyv1.OutputFile, _ error) {
 			return nil, err
 		}
 		all = append(all, files...)
+	}
+	for _, wanted := range s.GetFiles() {
+		if matched, wasSought := s.hasMatched[wanted]; wasSought && !matched {
+			return nil, s.errorf("has no output %q: `volley get %s --list` names them", wanted, s.job.GetId())
+		}
 	}
 	if len(all) == 0 {
 		return nil, s.errorf("has no task that has succeeded")

@@ -81,6 +81,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_INDEX, VOLLEY_ATTEMPT", doc: "Index from 0, attempt from 1."},
 		{key: "VOLLEY_PARAMS, VOLLEY_PARAM_NAME", doc: "Parameters or fields of the record: all as a JSON object, and one by one."},
 		{key: "VOLLEY_SUBMIT_DIR, VOLLEY_WORKDIR", doc: "Directory of the job file, and of the task."},
+		{key: "VOLLEY_RESULTS_JSON", doc: "The task's own results.json, also in a workdir that tasks share."},
 		{key: "VOLLEY_SOCKET", doc: "Unix socket for metrics, results, rows, checkpoints, permits and the records of a warm program."},
 		{key: "VOLLEY_NODE, VOLLEY_LEASE", doc: "Name of the node; number of the lease, which only grows and so works as a fencing token."},
 		{key: "OMP_NUM_THREADS", doc: "The task's whole CPUs, so that PyTorch, NumPy and OpenMP start as many threads. Not set with exclusive and no cpu. The job or its image may set another value."},

@@ -102,6 +102,11 @@ func TestReferenceExamples(t *testing.T) {
 					more = ""
 				}
 				src = fmt.Sprintf("%smap: {%s%s}\n", prog, r.example, more)
+			case "outputs":
+				src = fmt.Sprintf("%soutputs: {%s%s}\n", prog, r.example, map[string]string{"to": ", files: [a]"}[r.key])
+			case "inputs[]":
+				more := map[string]string{"job": "files: [a]", "files": "job: a", "of": "job: a, files: [a]", "to": "job: a, files: [a]"}[r.key]
+				src = fmt.Sprintf("%sinputs: [{%s, %s}]\n", prog, r.example, more)
 			case "reuse":
 				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
 			case "map.shard":

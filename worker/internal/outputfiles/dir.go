@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"os"
 	"path"
+	"path/filepath"
 	"sync"
 )
 
@@ -37,6 +38,12 @@ func (d *Dir) open() (root *os.Root, err error) {
 	}
 	defer top.Close() //nolint:errcheck // only read
 	return top.OpenRoot(cmp.Or(d.Start, "."))
+}
+
+// startPaths returns the absolute path of that directory, also without links.
+func (d *Dir) startPaths() []string {
+	resolved, _ := filepath.EvalSymlinks(d.Top)
+	return []string{path.Join(d.Top, d.Start), path.Join(cmp.Or(resolved, d.Top), d.Start)}
 }
 
 // MarkSaved notes files whose content is kept elsewhere.

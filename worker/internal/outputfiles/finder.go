@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"strings"
 	"syscall"
@@ -20,7 +19,7 @@ var errTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of 
 
 // finder collects the regular files that the outputs of one result name.
 type finder struct {
-	root        *os.Root
+	root        tree
 	files       map[string]bool
 	warn        func(string)
 	skipMissing bool
@@ -62,11 +61,16 @@ func (f *finder) addMatches(dir string, glob []string) error {
 	}
 	for _, e := range entries {
 		matches, _ := path.Match(element, e.Name()) // outputpaths has checked it
-		if err == nil && matches && (e.Name()[0] != '.' || element[0] == '.') && (e.IsDir() || len(rest) == 0) {
+		if err == nil && matches && (e.Name()[0] != '.' || element[0] == '.') && (e.IsDir() || len(rest) == 0 || !crossesFolders && f.isFolder(path.Join(dir, e.Name()))) {
 			err = f.addMatches(path.Join(dir, e.Name()), rest)
 		}
 	}
 	return err
+}
+
+func (f *finder) isFolder(name string) bool {
+	info, err := f.root.Stat(name)
+	return err == nil && info.IsDir()
 }
 
 func (f *finder) addFolder(dir string) error {
@@ -91,7 +95,7 @@ func (f *finder) addFound(name string) error {
 	if target, err := f.root.Stat(name); err == nil && target.Mode().IsRegular() {
 		return f.addFile(name)
 	}
-	f.warn(fmt.Sprintf("%q is left out of the outputs: it is neither a file nor a relative link to one in the task's directory", name))
+	f.warn(fmt.Sprintf("%q is left out of the outputs: it is neither a file nor a link to one in the task's directory", name))
 	return nil
 }
 
@@ -107,7 +111,7 @@ func (f *finder) addFile(name string) error {
 }
 
 func (f *finder) readDir(name string) ([]fs.DirEntry, error) {
-	dir, err := f.root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	dir, err := f.root.Open(name, syscall.O_DIRECTORY)
 	if err != nil {
 		return nil, ignoreMissing(err)
 	}

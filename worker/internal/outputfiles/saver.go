@@ -70,7 +70,7 @@ func (s *Saver) Warning() string {
 // Save stores and copies the outputs of one result, and returns them sorted by name. Nothing is copied unless all
 // are stored. S3 is written with the client of ctx.
 func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]*volleyv1.OutputFile, error) {
-	root, err := dir.open()
+	start, err := dir.open()
 	if errors.Is(err, fs.ErrNotExist) { // the process has left nothing
 		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 && !s.SkipMissing {
 			return nil, missingError(paths.Names[i].Path)
@@ -80,8 +80,8 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	if err != nil {
 		return nil, fmt.Errorf("read the outputs: %w", err)
 	}
-	defer root.Close() //nolint:errcheck // only read
-	user := dir.User()
+	defer start.Close() //nolint:errcheck // only read
+	root, user := tree{start, dir.startPaths()}, dir.User()
 	names, err := s.findFiles(root, user, paths)
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	return files, nil
 }
 
-func (s *Saver) findFiles(root *os.Root, user User, paths outputpaths.Paths) ([]string, error) {
+func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) ([]string, error) {
 	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]bool{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
 	err := runAs(user, func() error {
 		for _, name := range paths.Names {
@@ -125,14 +125,14 @@ func (s *Saver) findFiles(root *os.Root, user User, paths outputpaths.Paths) ([]
 }
 
 // eachFile opens files and calls use for them, several at a time, until there is an error.
-func eachFile(root *os.Root, user User, names []string, use func(i int, f *os.File) error) error {
+func eachFile(root tree, user User, names []string, use func(i int, f *os.File) error) error {
 	group, failed := errgroup.WithContext(context.Background())
 	group.SetLimit(filesAtOnce)
 	for i := 0; i < len(names) && failed.Err() == nil; i++ {
 		group.Go(func() error {
 			var f *os.File
 			if err := runAs(user, func() (err error) {
-				f, err = root.OpenFile(names[i], os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
+				f, err = root.Open(names[i], syscall.O_NONBLOCK) // it may be a pipe
 				return err
 			}); err != nil {
 				return fmt.Errorf("read the outputs: %w", err)

@@ -32,13 +32,14 @@ func saveEntry(t *testing.T, s *Saver, dir, entry, to string) ([]*volleyv1.Outpu
 
 func TestWhatEntriesName(t *testing.T) {
 	t.Parallel()
-	task := exec.Command("sh", "-ec", "mkdir -p d/e odd; touch a.png .b.png d/.c d/e/f.png; ln -s a.png best; mkfifo pipe; ln -s .. odd/loop")
+	task := exec.Command("sh", "-ec", "mkdir -p d/e odd; touch a.png .b.png d/.c d/e/f.png; ln -s a.png best; mkfifo pipe; ln -s .. odd/loop; ln -s $PWD/d/e last; ln -s last/f.png via; ln -s ../x out; ln -s self self")
 	task.Dir = t.TempDir()
 	if err := task.Run(); err != nil {
 		t.Fatal(err)
 	}
 	for entry, want := range map[string]string{
 		"*.png": "a.png;", "**/*.png": "a.png d/e/f.png;", "d/": "d/.c d/e/f.png;", "d/**": "d/e/f.png;", "*/e/f.png": "d/e/f.png;", "best": "best;", "x/*": ";",
+		"via": "via;", "last": "last/f.png;", "*/f.png": "last/f.png;", "out": ";the output out cannot be read", "self": ";the output self cannot be read",
 		"x": ";the output x is missing", "pipe": ";the output pipe: it is not a regular file", "odd": `;"odd/loop" is left out`,
 	} {
 		s := &Saver{Put: func(context.Context, []byte, io.Reader) error { return nil }}
