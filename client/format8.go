@@ -11,6 +11,9 @@ import (
 // featureOfFormat8 names, for users, something in a job that a cluster without knows_format8 would ignore; empty: nothing.
 func featureOfFormat8(spec *volleyv1.JobSpec) string {
 	hasWrittenName := func(p *volleyv1.Param) bool { return p.GetWrittenName() != "" }
+	hasNull := func(p *volleyv1.Param) bool {
+		return slices.ContainsFunc(p.GetChoices().GetValues(), func(v *volleyv1.Value) bool { return v.GetJson() && v.GetStringValue() == "null" })
+	}
 	switch {
 	case spec.GetOutputs() != nil:
 		return "`outputs`"
@@ -26,6 +29,10 @@ func featureOfFormat8(spec *volleyv1.JobSpec) string {
 		return "`map.grow`"
 	case spec.GetJobInputs() != nil, spec.GetDeferred() != nil:
 		return "a job that takes the results of another"
+	case spec.GetMultiNode() != nil && spec.GetSpace().GetSweep() != nil:
+		return "a sweep of multi-node jobs"
+	case slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasNull):
+		return "null as the value of a parameter"
 	case spec.GetHasFormats():
 		return "formats such as {index:03d}, and for {args}"
 	case slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasWrittenName):

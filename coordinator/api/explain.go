@@ -45,7 +45,8 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
 		return request.ViewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
-			if point := explainedPointJob(st, j, task); point != nil {
+			point := explainedPointJob(st, j, task)
+			if point != nil {
 				j, task = point, nil
 			}
 			h := e.explainHints(st, j)
@@ -55,11 +56,16 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
 			if req.GetBrief() {
 				out.Failures, out.Turn = nil, nil
+			} else if point != nil {
+				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
 				out.Remarks = j.Remarks()
 			}
 			if request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob {
 				redactExplanation(out, j, task)
+				if next := st.FirstWaitingPoint(j); next != nil { // the reason may tell of its last attempt
+					redactExplanation(out, next, nil)
+				}
 			} else {
 				explainEarlyStop(out, j, task)
 			}

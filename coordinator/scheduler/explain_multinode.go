@@ -129,19 +129,9 @@ func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what st
 	}
 }
 
-// firstWaitingPoint returns the first point job of a sweep that waits for room, or nil.
-func firstWaitingPoint(s *state.State, sweep *state.Job) *state.Job {
-	for _, id := range sweep.PointJobs() {
-		if point := s.Job(id); point != nil && point.Ready() > 0 && point.Spec.GetSweepPoint().GetJob() == sweep.ID {
-			return point
-		}
-	}
-	return nil
-}
-
 // explainWaitingPoints is explainRunnable for a sweep of multi-node jobs.
 func explainWaitingPoints(s *state.State, sweep *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
-	point := firstWaitingPoint(s, sweep)
+	point := s.FirstWaitingPoint(sweep)
 	if point == nil {
 		explainConcurrency(sweep, what, waits, r)
 		return

@@ -321,7 +321,8 @@ func (er *eventRecorder) recordJobState(j *Job) {
 }
 
 func (er *eventRecorder) hasStartedTask(j *Job) bool {
-	return slices.ContainsFunc(er.events, func(e Event) bool { return e.Job == j.ID && e.To() == stateRunning })
+	// One entry may cancel thousands of waiting jobs, which must not search its events each.
+	return len(j.chunks) > 0 && slices.ContainsFunc(er.events, func(e Event) bool { return e.Job == j.ID && e.To() == stateRunning })
 }
 
 func (er *eventRecorder) appendJobEvent(j *Job, from, to volleyv1.JobState) {

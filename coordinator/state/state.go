@@ -776,6 +776,19 @@ func (s *State) LivePointJob(j *Job, i uint64) *Job {
 	return s.jobs.byID[j.points.jobs[i]]
 }
 
+// FirstWaitingPoint returns the point job of the first task that has one and waits for room, or nil.
+func (s *State) FirstWaitingPoint(j *Job) *Job {
+	if j.points == nil {
+		return nil
+	}
+	for i := range j.points.live.All() {
+		if j.ready.Contains(i) {
+			return s.LivePointJob(j, i)
+		}
+	}
+	return nil
+}
+
 // describeReuse adds where a reused result comes from to a task that has its attempts.
 func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
 	last := p.GetAttempts()[len(p.GetAttempts())-1]
