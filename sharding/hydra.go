@@ -21,7 +21,7 @@ func appendHydraOverride(words []string, name string, v Value) ([]string, error)
 		if word, err = appendHydraJSON(word, tokens); err != nil {
 			return nil, err
 		}
-	case v.isText():
+	case v.kind == KindString:
 		word = appendHydraText(word, v.String())
 	default:
 		word = v.AppendText(word)

@@ -5,6 +5,8 @@ package sharding
 import (
 	"iter"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Point is the parameters of one index, in the order of declaration. A
@@ -103,6 +105,27 @@ func (p Point) Len() int {
 		}
 	}
 	return n
+}
+
+// WithTypedCells returns a record of a CSV file, whose cells are all text, as the formats that make words need it:
+// numbers and booleans are such, and empty cells are absent. Their texts stay the same.
+func (p Point) WithTypedCells() Point {
+	p.values = slices.Clone(p.values)
+	for i, v := range p.values {
+		switch word := strings.ToLower(v.str); {
+		case v.kind != KindString:
+		case word == "":
+			p.values[i] = Value{}
+		case word == "true" || word == "false":
+			p.values[i] = BoolValue(word == "true")
+			p.values[i].str = v.str
+		case numberSyntax().MatchString(word):
+			number, _ := strconv.ParseFloat(word, 64) // only its text is used
+			p.values[i] = FloatValue(number)
+			p.values[i].str = v.str
+		}
+	}
+	return p
 }
 
 // Names are the parameters that the point has, in the order of declaration.

@@ -46,7 +46,7 @@ func appendArgparseWords(words []string, name string, v Value) ([]string, error)
 		name = "--" + name
 	}
 	items, isList := listItems(v)
-	isFlag := v.kind == KindBool && !v.inText
+	isFlag := v.kind == KindBool
 	switch {
 	case v.IsNull(), isFlag && !v.Bool():
 		return words, nil

@@ -213,7 +213,7 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 // addCommandWords adds what one item of `command` stands for.
 func (b *commandBuilder) addCommandWords(t *sharding.Template, c *execution) (err error) {
 	if t.IsWords() {
-		b.args, err = t.AppendWords(b.args, c.parameters)
+		b.args, err = t.AppendWords(b.args, templateParameters(c))
 		return err
 	}
 	word, err := b.expand(t, c)
@@ -245,9 +245,18 @@ func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, err
 	if sharding.HasManyRecords(c.task.Spec.GetSpace().GetMap().GetShard()) {
 		b.buf, err = t.AppendBuiltinsFirst(b.buf[:0], c.parameters, builtin)
 	} else {
-		b.buf, err = t.AppendPoint(b.buf[:0], c.parameters, builtin)
+		b.buf, err = t.AppendPoint(b.buf[:0], templateParameters(c), builtin)
 	}
 	return string(b.buf), err
+}
+
+// templateParameters returns the values for the placeholders of a task.
+func templateParameters(c *execution) sharding.Point {
+	format := c.task.Spec.GetSpace().GetMap().GetFormat()
+	if c.task.Spec.GetHasFormats() && (format == volleyv1.MapFormat_MAP_FORMAT_CSV || format == volleyv1.MapFormat_MAP_FORMAT_TSV) {
+		return c.parameters.WithTypedCells()
+	}
+	return c.parameters
 }
 
 // scriptPath returns the file from which the interpreter reads the job's `run` text; empty: the text is an

@@ -45,7 +45,7 @@ func FuzzParse(f *testing.F) {
 			if (len(file.Spec.Command) > 0) == (file.Spec.Run != "") && file.Spec.MultiNode == nil && !runsImageCommand(file.doc.root) {
 				t.Errorf("command %q and run %q", file.Spec.Command, file.Spec.Run)
 			}
-			if m := file.Spec.MultiNode; m != nil {
+			if sharding.TasksAreRanks(file.Spec) {
 				checkRanks(t, file)
 			}
 			if sw := file.Spec.GetSpace().GetSweep(); sw != nil && file.doc.size > 0 {

@@ -1,3 +1,3 @@
 command: [/bin/true]
-sweep: {params: {x: [1, 2]}}
+sweep: {params: {x: {repeat: 10001}}}
 multiNode: {nodes: 4}

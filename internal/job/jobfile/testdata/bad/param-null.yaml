@@ -1,3 +1,4 @@
 command: [prog, "{lr}"]
 sweep:
-  params: {lr: [1, ~, 3]}
+  params:
+    lr:
