@@ -46,7 +46,7 @@ func TestDocuments(t *testing.T) {
 			for _, b := range readBlocks(t, filepath.Join("../..", tt.path)) {
 				r.block(b)
 			}
-			if r.commands > 1 { // a dry run leaves no state
+			if tt.commands > 1 { // a dry run leaves no state
 				r.checkState()
 			}
 			if r.files < tt.files || r.commands < tt.commands {
