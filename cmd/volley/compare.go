@@ -28,8 +28,9 @@ func newCompareCommand(a *app) *cobra.Command {
 		Long: `Show how two jobs differ in command, environment, image and files, and then the rows
 whose results differ: each value in both jobs, and for a number the second minus the first.
 
-Rows are paired by the parameters or fields that both jobs have, and without any by
-index. --where and --by apply to each job first, as in volley results.
+Rows are paired by the parameters that both jobs have, and without any by index;
+records by the first fields that tell them apart.
+--where and --by apply to each job first, as in volley results.
 With -o, only the rows go to stdout.`,
 		Example:           "  volley compare 3 4\n  volley compare baseline augmented --by rate\n  volley compare 7 8 -o csv > changed-labels.csv",
 		Args:              cobra.ExactArgs(2),
@@ -69,7 +70,7 @@ func runCompare(ctx context.Context, a *app, s *session, names []string, format 
 	if err := printJobDifferences(a, notes, first, second); err != nil {
 		return err
 	}
-	c, err := query.Compare(firstRows, secondRows)
+	c, err := query.Compare(firstRows, secondRows, first.Job.GetRecords() != nil && second.Job.GetRecords() != nil && len(o.by) == 0)
 	if err != nil {
 		return err
 	}

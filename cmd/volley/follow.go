@@ -160,7 +160,7 @@ func commandExitError(ctx context.Context, s *session, j *volleyv1.Job) error {
 func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) progress.Report {
 	r := progress.Report{
 		Job: job, Table: spec.GetResults(), Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
-		Style: a.outStyle(), Width: a.width(a.out), Outputs: outputsHint(job, spec),
+		Style: a.outStyle(), Width: a.width(a.out), Inputs: spec.GetJobInputs().GetSources(), Outputs: outputsHint(job, spec),
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {

@@ -25,7 +25,7 @@ type Trial struct {
 	Params []string
 	// Value is that of the metric, and Spread its standard deviation in a group. Both are finite.
 	Value, Spread float64
-	// Unfinished: it runs, or has ended early.
+	// Unfinished: it runs, has ended early, or is a group that lacks values.
 	Unfinished bool
 	// Curve is the metric by step, as far as it is finite.
 	Curve []Point
@@ -138,7 +138,7 @@ func (p *picture) drawHeading() {
 	p.drawText(left+steps*stepWidth+6, 36, "start", "", "worst")
 	if slices.ContainsFunc(p.sweep.Trials, func(t Trial) bool { return t.Unfinished }) {
 		p.drawDot(Point{left + 4, 54}, axisColor, true)
-		p.drawText(left+14, 58, "start", "", "not run to its end")
+		p.drawText(left+14, 58, "start", "", "incomplete")
 	}
 }
 

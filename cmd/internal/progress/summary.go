@@ -43,6 +43,8 @@ type Report struct {
 	Hint string
 	// Files describes where the tasks have left files. If it is empty, no line is printed.
 	Files string
+	// Inputs are the jobs whose outputs it takes.
+	Inputs []*volleyv1.JobInput
 	// Remarks on tasks that succeeded, most first.
 	Remarks []*volleyv1.FailureGroup
 	// Top are the best tasks by the job's metric, best first.
@@ -118,6 +120,11 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if r.Outputs != "" {
 		fmt.Fprintf(&b, "  outputs: %s\n", render.Clean(r.Outputs))
+	}
+	for _, in := range r.Inputs {
+		if in.GetChosen() != "" {
+			fmt.Fprintf(&b, "  %s from %s\n", render.FirstNames(in.GetFiles()), render.Clean(in.GetChosen()))
+		}
 	}
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))

@@ -31,14 +31,15 @@ type columnPair struct {
 }
 
 // Compare pairs the rows that agree in all parameters that both tables have. Several of those are paired in
-// their order, or each with the other table's only one, as when a job has gained seeds.
-func Compare(a, b *Table) (*Comparison, error) {
+// their order, or each with the other table's only one, as when a job has gained seeds. If they are records, only
+// as many of the first fields count as tell them apart, since the others may be what has changed.
+func Compare(a, b *Table, areRecords bool) (*Comparison, error) {
 	c := &Comparison{tables: [2]*Table{a, b}}
 	c.columns = c.pairColumns()
 	if len(c.columns) > maxMeasurements {
 		return nil, errTooManyColumns
 	}
-	pairs, err := c.pairRows()
+	pairs, err := c.pairRows(areRecords)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func (c *Comparison) pairColumns() (pairs []*columnPair) {
 	return append(pairs, state)
 }
 
-func (c *Comparison) pairRows() (pairs [][2]int, err error) {
+func (c *Comparison) pairRows(areRecords bool) (pairs [][2]int, err error) {
 	var shared [2][]*Column
 	for _, param := range c.tables[0].Params() {
 		if other := c.tables[1].byKey[param.key]; other != nil {
@@ -92,16 +93,16 @@ func (c *Comparison) pairRows() (pairs [][2]int, err error) {
 	if len(shared[0]) == 0 && len(c.tables[0].Params()) > 0 && len(c.tables[1].Params()) > 0 {
 		return nil, errors.New("the jobs have no parameter in common, so their rows cannot be paired")
 	}
-	alike := map[string][2][]int{}
-	for side, t := range c.tables {
-		if err := t.visitRows(func(i int, r Row) {
-			key := r.keyOf(shared[side])
-			positions := alike[key]
-			positions[side] = append(positions[side], i)
-			alike[key] = positions
-		}); err != nil {
+	const maxKeyFields = 4
+	var alike map[string][2][]int
+	for n, isFinal := 1, false; !isFinal; n++ {
+		if !areRecords || n > min(maxKeyFields, len(shared[0])) {
+			n = len(shared[0])
+		}
+		if alike, isFinal, err = c.rowsByKey([2][]*Column{shared[0][:n], shared[1][:n]}); err != nil {
 			return nil, err
 		}
+		isFinal = isFinal || n == len(shared[0])
 	}
 	for _, positions := range alike {
 		a, b := positions[0], positions[1]
@@ -118,6 +119,22 @@ func (c *Comparison) pairRows() (pairs [][2]int, err error) {
 	return pairs, nil
 }
 
+// rowsByKey returns the positions of the rows that agree in the columns. isUnique: no two of one table do.
+func (c *Comparison) rowsByKey(columns [2][]*Column) (alike map[string][2][]int, isUnique bool, _ error) {
+	alike, isUnique = map[string][2][]int{}, true
+	for side, t := range c.tables {
+		if err := t.visitRows(func(i int, r Row) {
+			key := r.keyOf(columns[side])
+			positions := alike[key]
+			positions[side] = append(positions[side], i)
+			alike[key], isUnique = positions, isUnique && len(positions[side]) == 1
+		}); err != nil {
+			return nil, false, err
+		}
+	}
+	return alike, isUnique, nil
+}
+
 func (c *Comparison) rowsOf(pair [2]int) ([2]Row, error) {
 	a, errA := c.tables[0].Row(pair[0])
 	b, errB := c.tables[1].Row(pair[1])
@@ -131,7 +148,7 @@ func (c *Comparison) Different() int { return len(c.differing) }
 // table, such as loss.3 and loss.4 for these labels, and a number also loss.change.
 func (c *Comparison) Differences(labels [2]string) iter.Seq2[*volleyv1.Child, error] {
 	params := [2][]*Column{c.tables[0].Params(), c.tables[1].Params()}
-	params[1] = slices.DeleteFunc(params[1], func(p *Column) bool { return c.tables[0].byKey[p.key] != nil })
+	params[0] = slices.DeleteFunc(params[0], func(p *Column) bool { return c.tables[1].byKey[p.key] != nil })
 	if len(params[0])+len(params[1]) == 0 {
 		params[1] = []*Column{c.tables[1].byKey["index"]}
 	}

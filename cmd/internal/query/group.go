@@ -95,11 +95,12 @@ func GroupBy(t *Table, names []string) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fillTable(&Table{metric: t.metric, derived: true}, rowsOfGroups(groups, measured))
+	return fillTable(&Table{metric: t.metric, derived: true}, rowsOfGroups(groups, measured, slices.Index(measured, t.Metric())))
 }
 
-// rowsOfGroups adds the counts of what is missing only if something is.
-func rowsOfGroups(groups []*group, measured []*Column) iter.Seq2[*volleyv1.Child, error] {
+// rowsOfGroups adds the counts of what is missing only if something is. A group counts as complete if all its rows
+// are, and have a number in the column measured[metricAt], unless that is -1: one lucky seed must not win the ranking.
+func rowsOfGroups(groups []*group, measured []*Column, metricAt int) iter.Seq2[*volleyv1.Child, error] {
 	anyLeftOut := slices.ContainsFunc(groups, func(g *group) bool { return g.leftOut > 0 })
 	hasGaps := make([]bool, len(measured))
 	for i := range measured {
@@ -123,7 +124,11 @@ func rowsOfGroups(groups []*group, measured []*Column) iter.Seq2[*volleyv1.Child
 					output.addCell(measured[i].Name()+".count", numberCell(m.count))
 				}
 			}
-			if !yield(&volleyv1.Child{Params: g.params, Output: output.String(), State: volleyv1.JobState_JOB_STATE_SUCCEEDED}, nil) {
+			row := &volleyv1.Child{Params: g.params, Output: output.String()}
+			if g.leftOut == 0 && (metricAt < 0 || g.measured[metricAt].count == g.complete) {
+				row.State = volleyv1.JobState_JOB_STATE_SUCCEEDED
+			}
+			if !yield(row, nil) {
 				return
 			}
 		}

@@ -77,6 +77,7 @@ func TestWhere(t *testing.T) {
 func TestWhereNamesMistakes(t *testing.T) {
 	for condition, want := range map[string]string{
 		`ac > 1`: `no column "ac"`, `city_name == Lima`: "in quotes", `acc == "high"`: "never equal", `acc`: "true or false", `acc = 1`: "==",
+		`val/loss < 1`: "write val_loss", `big == True`: "write true",
 	} {
 		if _, err := cities(t).Where(condition); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", condition, err, want)
@@ -95,7 +96,7 @@ func TestSort(t *testing.T) {
 	}
 }
 
-func TestGroupsCountWhatIsMissing(t *testing.T) {
+func TestGroupsWithMissingValuesRankLast(t *testing.T) {
 	groups, err := GroupBy(tableOf(t,
 		`{"v":3.1,"seed":0}|{"acc":1000000001,"seed":0}`, `{"v":3.1,"seed":1}|{"acc":1000000002}`, `{"v":3.1,"seed":2}|{"acc":1000000003}`,
 		`{"v":3.10,"seed":0}|{"acc":2000000000}`, `{"v":3.10,"seed":1}|{"acc":"NaN"}`, `{"v":3.10,"seed":2}|{"acc":0}!`,
@@ -107,14 +108,14 @@ func TestGroupsCountWhatIsMissing(t *testing.T) {
 	if err := groups.Sort(MetricName); err != nil {
 		t.Fatal(err)
 	}
-	checkCSV(t, groups.Results(), "v,count,leftOut,acc.mean,acc.std,acc.count", "3.10,2,1,2000000000,,1", "3.1,3,0,1000000002,1,3", ",0,1,,,0")
+	checkCSV(t, groups.Results(), "v,count,leftOut,acc.mean,acc.std,acc.count", "3.1,3,0,1000000002,1,3", "3.10,2,1,2000000000,,1", ",0,1,,,0")
 }
 
 func TestComparePairsBySharedParameters(t *testing.T) {
 	c, err := Compare(
 		tableOf(t, `{"r":1}|{"acc":0.1,"label":"cat","n":1}`, `{"r":2}|{"acc":1,"label":"dog","n":1}`, `{"r":3}|{}`),
 		tableOf(t, `{"r":2,"s":0}|{"acc":1.0,"label":"dog","n":1}`, `{"r":2,"s":1}|{"acc":1,"label":"fox","n":1}`,
-			`{"r":1,"s":0}|{"acc":0.3,"label":"cat","n":1}`, `{"r":4,"s":0}|{}`, `{"r":4,"s":1}|{}`))
+			`{"r":1,"s":0}|{"acc":0.3,"label":"cat","n":1}`, `{"r":4,"s":0}|{}`, `{"r":4,"s":1}|{}`), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,4 +123,14 @@ func TestComparePairsBySharedParameters(t *testing.T) {
 		t.Errorf("%d the same and %v unpaired, want 1 and [1 2]", c.Same, c.Unpaired)
 	}
 	checkCSV(t, c.Differences([2]string{"a", "b"}), "r,s,acc.a,acc.b,acc.change,label.a,label.b", "2,1,1,1,0,dog,fox", "1,0,0.1,0.3,0.2,cat,cat")
+}
+
+func TestRecordsArePairedAlthoughAFieldHasChanged(t *testing.T) {
+	c, err := Compare(
+		tableOf(t, `{"dir":"a","id":1,"size":3}|{"label":"cat"}`, `{"dir":"a","id":2,"size":3}|{"label":"dog"}`),
+		tableOf(t, `{"dir":"a","id":2,"size":3}|{"label":"dog"}`, `{"dir":"a","id":1,"size":4}|{"label":"pig"}`), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkCSV(t, c.Differences([2]string{"a", "b"}), "dir,id,size,label.a,label.b", "a,1,4,cat,pig")
 }

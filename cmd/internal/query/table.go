@@ -215,7 +215,7 @@ func (t *Table) Where(condition string) (hint string, err error) {
 	compiled, err := sharding.CompileCondition("--where", condition, func(name string) ([]sharding.Value, error) {
 		c, err := t.Column(name)
 		if err != nil {
-			return nil, fmt.Errorf("%w; strings are written in quotes", err)
+			return nil, fmt.Errorf("%w; %s", err, t.spellingHint(condition, name))
 		}
 		used = append(used, c)
 		if len(c.examples) > 0 {
@@ -241,6 +241,19 @@ func (t *Table) Where(condition string) (hint string, err error) {
 		hint = render.Clean(strings.Join(append([]string{"no row matches"}, examples...), "; "))
 	}
 	return hint, err
+}
+
+// spellingHint says what an unknown name in a condition may have been meant as.
+func (t *Table) spellingHint(condition, name string) string {
+	for _, c := range t.columns {
+		if strings.Contains(c.Name(), name) && strings.Contains(condition, c.Name()) && aliasOf(c.Name()) != c.Name() {
+			return fmt.Sprintf("for %s write %s", c.Name(), aliasOf(c.Name()))
+		}
+	}
+	if word := map[string]string{"true": "true", "false": "false", "none": "nil", "null": "nil"}[strings.ToLower(name)]; word != "" {
+		return "write " + word
+	}
+	return "strings are written in quotes"
 }
 
 // SortColumn reads one key of Sort.

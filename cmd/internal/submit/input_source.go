@@ -112,12 +112,16 @@ func (s *inputSource) filesOf(result *volleyv1.Child) (files []*volleyv1.OutputF
 	return files, nil
 }
 
+// isComplete is false also for a trial that was stopped early: its values and its model are half done.
+func isComplete(result *volleyv1.Child) bool {
+	return result.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && result.GetStopped() == nil
+}
+
 // commonFiles returns the files of the one result, or of all that have run to their end.
 func (s *inputSource) commonFiles() (all []*volleyv1.OutputFile, _ error) {
 	s.hasMatched = map[string]bool{}
 	for _, result := range s.results {
-		isComplete := result.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && result.GetStopped() == nil
-		if !isComplete && len(s.results) > 1 {
+		if !isComplete(result) && len(s.results) > 1 {
 			continue
 		}
 		files, err := s.filesOf(result)
@@ -144,7 +148,7 @@ func (s *inputSource) pairTasks(spec *volleyv1.JobSpec) ([]*volleyv1.Child, erro
 	case s.GetOf() != volleyv1.InputChoice_INPUT_CHOICE_UNSPECIFIED:
 		return nil, nil
 	case pairsRows(spec, s.JobInput):
-		succeeded := slices.DeleteFunc(s.results, func(c *volleyv1.Child) bool { return c.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED })
+		succeeded := slices.DeleteFunc(s.results, func(c *volleyv1.Child) bool { return !isComplete(c) })
 		if m.GetShard() != nil || m.GetServe() || m.GetGrow() != nil || uint64(len(succeeded)) != m.GetData().GetRecords() {
 			return nil, s.errorf("can give the files of a row only to a task with that one row: remove `shard`, `serve` and `grow`, or write `of: all`")
 		}

@@ -6,8 +6,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -19,6 +21,9 @@ func chooseInputs(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec,
 		source, err := readInputSource(ctx, c, in, dependencies[in.GetDependency()].GetJobId())
 		if err != nil {
 			return err
+		}
+		if only := source.results[0]; len(source.results) == 1 {
+			in.Chosen = strings.TrimSpace(client.ChildRef(source.job, only.GetIndex()).String() + " " + render.Params(only.GetParams()))
 		}
 		paired, err := source.pairTasks(spec)
 		if err != nil {

@@ -33,7 +33,7 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 		if err != nil {
 			return "", err
 		}
-		if result.GetStopped() != nil { // its values are not final
+		if !isComplete(result) {
 			continue
 		}
 		if result.GetParams() == "" { // else the tasks of an array could not be told apart

@@ -149,7 +149,9 @@ type JobInput struct {
 	// are those of the result that they come from.
 	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	// Tasks take nothing else from that job, so only these files count for reuse.
-	OnlyFiles     bool `protobuf:"varint,5,opt,name=only_files,json=onlyFiles,proto3" json:"only_files,omitempty"`
+	OnlyFiles bool `protobuf:"varint,5,opt,name=only_files,json=onlyFiles,proto3" json:"only_files,omitempty"`
+	// If all files come from one task: its id and parameters. Only shown.
+	Chosen        string `protobuf:"bytes,6,opt,name=chosen,proto3" json:"chosen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +221,13 @@ func (x *JobInput) GetOnlyFiles() bool {
 	return false
 }
 
+func (x *JobInput) GetChosen() string {
+	if x != nil {
+		return x.Chosen
+	}
+	return ""
+}
+
 // TaskInputs are the files that one task gets beside the common ones.
 type TaskInputs struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -281,7 +290,7 @@ const file_volley_v1_job_input_proto_rawDesc = "" +
 	"\tJobInputs\x123\n" +
 	"\asources\x18\x01 \x03(\v2\x13.volley.v1.JobInputB\x04\x80\xd3\x18\bR\asources\x123\n" +
 	"\x06common\x18\x02 \x03(\v2\x15.volley.v1.OutputFileB\x04\x80\xd3\x18\bR\x06common\x121\n" +
-	"\x05tasks\x18\x03 \x03(\v2\x15.volley.v1.TaskInputsB\x04\x80\xd3\x18\bR\x05tasks\"\xb5\x01\n" +
+	"\x05tasks\x18\x03 \x03(\v2\x15.volley.v1.TaskInputsB\x04\x80\xd3\x18\bR\x05tasks\"\xd3\x01\n" +
 	"\bJobInput\x12$\n" +
 	"\n" +
 	"dependency\x18\x01 \x01(\rB\x04\x80\xd3\x18\bR\n" +
@@ -290,7 +299,8 @@ const file_volley_v1_job_input_proto_rawDesc = "" +
 	"\x02of\x18\x03 \x01(\x0e2\x16.volley.v1.InputChoiceB\x04\x80\xd3\x18\bR\x02of\x12\x14\n" +
 	"\x02to\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\x02to\x12#\n" +
 	"\n" +
-	"only_files\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\tonlyFiles\"[\n" +
+	"only_files\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\tonlyFiles\x12\x1c\n" +
+	"\x06chosen\x18\x06 \x01(\tB\x04\x80\xd3\x18\bR\x06chosen\"[\n" +
 	"\n" +
 	"TaskInputs\x121\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.volley.v1.OutputFileB\x04\x80\xd3\x18\bR\x05files\x12\x1a\n" +
