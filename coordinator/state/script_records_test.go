@@ -68,11 +68,12 @@ func (a args) storeRows(s *script) *journalv1.StoreRows {
 	return op
 }
 
-// addRecords reads JOB [RECORD…] [size=N] [reruns=N] [read=VERSION]. The defaults are those of the job.
+// addRecords reads JOB [records="a b"] [size=N] [reruns=N] [read=VERSION]. The defaults are those of the job.
 func (a args) addRecords(s *script) *journalv1.AddRecords {
 	j := s.st.Job(a.num(0))
+	records, _ := a.get("records")
 	return &journalv1.AddRecords{
-		Job: j.ID, Records: a.pos[1:], Size: a.numOf("size", j.Size), Reruns: a.numOf("reruns", j.Growth().Reruns), ReadVersion: a.numOf("read", j.Growth().RowsVersion),
+		Job: j.ID, Records: strings.Fields(records), Size: a.numOf("size", j.Size), Reruns: a.numOf("reruns", j.Growth().Reruns), ReadVersion: a.numOf("read", j.Growth().RowsVersion),
 	}
 }
 
