@@ -77,7 +77,9 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 			noun = "rank"
 		}
 		queued := render.Plural(n, noun)
-		if n == 0 {
+		if n == 0 && job.GetRecords().GetGrowing() {
+			queued = "what is left is"
+		} else if n == 0 {
 			queued = "its table of results is"
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], queued)

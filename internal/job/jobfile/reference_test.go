@@ -111,6 +111,8 @@ func TestReferenceExamples(t *testing.T) {
 				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
 			case "map.shard":
 				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
+			case "map.grow":
+				src = fmt.Sprintf("%smap: {over: a.txt, grow: {%s%s}}\n", prog, r.example, map[string]string{"maxDepth": ", maxRecords: 9"}[r.key])
 			default:
 				t.Fatalf("section %q has no frame for its examples", s.path)
 			}
