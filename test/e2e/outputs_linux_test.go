@@ -108,8 +108,13 @@ func TestOutputsOfOthers(t *testing.T) {
 	if _, stderr, code := c.runAs(nil, "bob", "get", "1"); code != 5 {
 		t.Errorf("a private job: exit %d: %s", code, stderr)
 	}
+	c.write("take.yaml", "run: cat model.pt\ninputs: [{job: \"1\", files: [model.pt]}]\n")
+	if _, stderr, code := c.runAs(nil, "bob", "submit", "take.yaml"); code != 5 {
+		t.Errorf("a private job as an input: exit %d: %s", code, stderr)
+	}
 	c.must("ann", "run", "job.yaml", "--set", "share=all")
 	c.must("bob", "get", "2")
+	c.must("bob", "run", "take.yaml", "--set", `inputs=[{job: "2", files: [model.pt]}]`)
 	wantContent(t, filepath.Join(c.dir, "model.pt"), "weights\n")
 }
 
@@ -182,4 +187,20 @@ func TestOutputsWithRightsOfTask(t *testing.T) {
 		wantContent(t, path, fmt.Sprintln(st.Uid))
 	}
 	wantRun(c, 0, "show 2:0", "permission denied")
+}
+
+// TestOutputsFeedJobsUnderNewLeader: with certificates, jobs that wait for outputs are completed without their
+// client, and without the leader that took them.
+func TestOutputsFeedJobsUnderNewLeader(t *testing.T) {
+	t.Parallel()
+	c := newThree(t.Context(), t, nil, nil)
+	c.write("train.yaml", "run: echo weights {seed} > model.pt\nsweep: {params: {seed: [a, b]}}\noutputs: [model.pt]\n")
+	c.write("each.yaml", "run: echo {seed} has $(cat model.pt)\nmap: {over: {job: train}}\ninputs: [{job: train, files: [model.pt]}]\n")
+	wantRun(c.cluster, 0, "submit train.yaml each.yaml")
+	c.running[c.leader(3)].kill()
+	c.addr = c.addrs["c1"] + "," + c.addrs["c2"] + "," + c.addrs["c3"]
+	wantRun(c.cluster, 0, "why each", "PENDING")
+	c.worker("w1", volley)
+	wantRun(c.cluster, 0, "wait each")
+	wantRun(c.cluster, 0, "logs each --all", "a has weights a", "b has weights b")
 }
