@@ -56,7 +56,7 @@ stop: {rule: asha, minStep: 2, maxStep: 9, factor: 2}
 	began := time.Now()
 	await("its loss of 2 ranked 3 of 3 tasks there, and it needed 1 to go on", "why", "fit:2")
 	t.Logf("shown as stopped %v after it was let go on", time.Since(began))
-	if out, code := c.cli("terminate", "fit"); code != 0 {
+	if out, code := c.cli("cancel", "--terminate", "fit"); code != 0 {
 		t.Fatal(out)
 	}
 	c.waitJob("1")
