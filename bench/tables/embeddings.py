@@ -57,10 +57,10 @@ def s3() -> Any:
 def run_volley(args: argparse.Namespace, folder: pathlib.Path) -> tuple[float, str]:
     """Returns the seconds, and what the processes of volley have used."""
     folder.mkdir()
-    (folder / "ids.csv").write_text("id\n" + "".join(f"{i}\n" for i in range(args.rows)))
+    (folder / "ids.jsonl").write_text("".join(json.dumps({"id": i}) + "\n" for i in range(args.rows)))
     job = {
         "command": [sys.executable, "-B", model.__file__, str(args.layers)],
-        "map": {"over": "ids.csv", "serve": True, "shard": {"rows": ROWS_PER_TASK}},
+        "map": {"over": "ids.jsonl", "serve": True, "shard": {"rows": ROWS_PER_TASK}},
     }
     if folder.name == "table":
         job["results"] = {"to": "s3://bench/table"}
@@ -68,7 +68,7 @@ def run_volley(args: argparse.Namespace, folder: pathlib.Path) -> tuple[float, s
     peak: dict[str, int] = {}
     cpu: dict[str, float] = {}
     began = time.monotonic()
-    run = psutil.Popen([args.volley, "run", "-j", str(args.slots), "embed.yaml"], cwd=folder, stdout=subprocess.DEVNULL)
+    run = psutil.Popen([args.volley, "run", "-j", str(args.slots), "embed.yaml"], cwd=folder, stdout=sys.stderr)
     while run.poll() is None:
         with contextlib.suppress(psutil.Error):
             writers = [("writer", p) for p in run.children(recursive=True) if "companion" in p.cmdline()]
@@ -112,7 +112,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--volley", type=os.path.abspath, default="bin/volley")
     parser.add_argument("--rows", type=int, default=100_000)
-    parser.add_argument("--layers", type=int, default=48, help="of 768 by 768 weights; 0: no model")
+    parser.add_argument("--layers", type=int, default=24, help="of 768 by 768 weights; 0: no model")
     parser.add_argument("--slots", type=int, default=os.cpu_count())
     parser.add_argument("contestants", nargs="*", default=["map", "table", "dask"])
     args = parser.parse_args()
