@@ -18,7 +18,7 @@ import (
 // privateFields are those that strangers must not see, in messages of which they see others.
 var privateFields = map[protoreflect.Name]string{
 	"Job":          "companion_error best metric definition tags share_identifier",
-	"JobSpec":      "deferred results companion command run space sweep_point metric workdir submit_dir inputs place_use opened finds_opened has_formats slurm_env base_env origin tags aws provenance layout",
+	"JobSpec":      "outputs job_inputs stop max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs place_use opened finds_opened has_formats slurm_env base_env origin tags aws provenance layout",
 	"EnvVar":       "value",
 	"Secret":       "value sealed",
 	"Retry":        "rules",
@@ -27,7 +27,7 @@ var privateFields = map[protoreflect.Name]string{
 	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks",
 	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory",
 	"Image":        "repository variants",
-	"Child":        "params output metric workdir saved record_name record_task",
+	"Child":        "files stopped params output metric workdir saved record_name record_task",
 	"Attempt":      "reason workdir no_workdir",
 	"FailureGroup": "reason",
 }

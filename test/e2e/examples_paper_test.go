@@ -43,6 +43,7 @@ func TestPaper(t *testing.T) {
 	}
 
 	c, workers := newCluster(t), []string{"w1", "w2"}
+	c.startCoordinator()
 	run := func(args ...string) string {
 		stdout, stderr, code := c.run(nil, args...)
 		if code != 0 {
