@@ -23,7 +23,10 @@ func addMetricFacts(ctx context.Context, a *app, s *session, f *facts, d *volley
 		f.add("stopped", "%s", render.EarlyStop(stop, d.Job.GetMetric().GetName()))
 	}
 	req := &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(d.Job, d.Child.GetIndex()).String(), MaxValues: 2 * progress.CurveValues}
-	for h := range s.Histories(ctx, req) { // an older coordinator answers with an error, and has none
+	for h, err := range s.Histories(ctx, req) {
+		if err != nil {
+			return // an older coordinator has none
+		}
 		for _, series := range h.GetSeries() {
 			f.add("history", "%s", render.Curve(series, a.ascii()))
 		}

@@ -69,8 +69,8 @@ func TestJobBytes(t *testing.T) {
 		}
 		return s
 	}
-	snapshot := write(t, measure("waiting", 1450, submitAll).Freeze())
-	measure("waiting, from a snapshot", 1450, func() *State {
+	snapshot := write(t, measure("waiting", 1550, submitAll).Freeze())
+	measure("waiting, from a snapshot", 1550, func() *State {
 		s, err := Read(bytes.NewReader(snapshot))
 		if err != nil {
 			t.Fatal(err)

@@ -41,6 +41,7 @@ var layers = []layer{
 	{folder: "internal/job/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
+	{folder: "internal/data/tablefolder", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
 	{
 		folder: "internal/data/dataset", allow: []string{"proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
@@ -55,11 +56,6 @@ var layers = []layer{
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
 	{folder: "cmd/internal/plot", allow: []string{"internal"}, reason: "numbers in, a picture out"},
-	{folder: "internal/data/tablefolder", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
-	{
-		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
-		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
-	},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
@@ -119,6 +115,10 @@ var layers = []layer{
 	},
 	{folder: "client", allow: []string{"proto", "internal"}, reason: "others import the client; it must not bring a server"},
 	{
+		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
+		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
+	},
+	{
 		folder: "cmd/internal/tasklog", allow: []string{"proto", "internal", "client"},
 		reason: "it reads output through the client, as any other program would",
 	},
@@ -157,7 +157,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition",
+			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -190,7 +190,7 @@ var layers = []layer{
 		folder: "coordinator/internal/planner",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/data/dataset", "coordinator/blob", "coordinator/state",
-			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
+			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
 		},
 		reason: "it completes a submit that was checked, and serves no call",
 	},
@@ -303,7 +303,7 @@ var layers = []layer{
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
-			"coordinator/internal/earlystop",
+			"coordinator/internal/earlystop", "coordinator/internal/jobresults",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",

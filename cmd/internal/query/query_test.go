@@ -43,7 +43,10 @@ func cities(t *testing.T) *Table {
 }
 
 func indexesOf(table *Table) (indexes []uint64) {
-	for c := range table.Results() {
+	for c, err := range table.Results() {
+		if err != nil {
+			return nil
+		}
 		indexes = append(indexes, c.GetIndex())
 	}
 	return indexes
