@@ -194,13 +194,14 @@ func TestOutputsWithRightsOfTask(t *testing.T) {
 func TestOutputsFeedJobsUnderNewLeader(t *testing.T) {
 	t.Parallel()
 	c := newThree(t.Context(), t, nil, nil)
-	c.write("train.yaml", "run: echo weights {seed} > model.pt\nsweep: {params: {seed: [a, b]}}\noutputs: [model.pt]\n")
+	c.worker("w1", volley)
+	c.write("train.yaml", "run: until test -e "+c.data("gate")+"; do sleep 0.05; done; echo weights {seed} > model.pt\nsweep: {params: {seed: [a, b]}}\noutputs: [model.pt]\n")
 	c.write("each.yaml", "run: echo {seed} has $(cat model.pt)\nmap: {over: {job: train}}\ninputs: [{job: train, files: [model.pt]}]\n")
 	wantRun(c.cluster, 0, "submit train.yaml each.yaml")
 	c.running[c.leader(3)].kill()
 	c.addr = c.addrs["c1"] + "," + c.addrs["c2"] + "," + c.addrs["c3"]
 	wantRun(c.cluster, 0, "why each", "PENDING")
-	c.worker("w1", volley)
+	c.write("gate", "")
 	wantRun(c.cluster, 0, "wait each")
 	wantRun(c.cluster, 0, "logs each --all", "a has weights a", "b has weights b")
 }
