@@ -95,8 +95,11 @@ func TestListingJSON(t *testing.T) {
       "a": "x && <y>"
     },
     "output": null,
+    "files": [],
     "metric": 0.25,
     "reusedFrom": "",
+    "pointJob": "",
+    "pointRank": 0,
     "statusReason": "",
     "workdir": "",
     "terminated": false
@@ -121,7 +124,10 @@ func TestListingJSON(t *testing.T) {
     ],
     "params": "{broken",
     "output": null,
+    "files": [],
     "reusedFrom": "",
+    "pointJob": "",
+    "pointRank": 0,
     "statusReason": "a\u001b[31mb\nc",
     "workdir": "",
     "terminated": false
