@@ -93,8 +93,7 @@ outputs: [model.pt]
 	}
 	leader := c.leader(3)
 	c.running[leader].kill()
-	c.addr = c.addrs["c1"] + "," + c.addrs["c2"] + "," + c.addrs["c3"]
-	wantRun(c.cluster, 0, "get train --to fetched", "2 files")
+	wantRun(c.cluster, 0, "get train --to fetched --context test", "2 files")
 	wantContent(t, c.data("fetched/0/model.pt"), strings.Repeat("a\n", modelBytes/2))
 	wantContent(t, c.data("fetched/1/model.pt"), strings.Repeat("b\n", modelBytes/2))
 }
@@ -199,9 +198,8 @@ func TestOutputsFeedJobsUnderNewLeader(t *testing.T) {
 	c.write("each.yaml", "run: echo {seed} has $(cat model.pt)\nmap: {over: {job: train}}\ninputs: [{job: train, files: [model.pt]}]\n")
 	wantRun(c.cluster, 0, "submit train.yaml each.yaml")
 	c.running[c.leader(3)].kill()
-	c.addr = c.addrs["c1"] + "," + c.addrs["c2"] + "," + c.addrs["c3"]
-	wantRun(c.cluster, 0, "why each", "PENDING")
+	wantRun(c.cluster, 0, "why each --context test", "PENDING")
 	c.write("gate", "")
-	wantRun(c.cluster, 0, "wait each")
-	wantRun(c.cluster, 0, "logs each --all", "a has weights a", "b has weights b")
+	wantRun(c.cluster, 0, "wait each --context test")
+	wantRun(c.cluster, 0, "logs each --all --context test", "a has weights a", "b has weights b")
 }
