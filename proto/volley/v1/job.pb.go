@@ -811,7 +811,15 @@ type JobSpec struct {
 	// known by `submit_dir`.
 	Provenance *Provenance `protobuf:"bytes,60,opt,name=provenance,proto3" json:"provenance,omitempty"`
 	// Needs `metric`, and an array or sweep. Not part of the identity of a point.
-	Stop          *StopRule `protobuf:"bytes,130,opt,name=stop,proto3" json:"stop,omitempty"`
+	Stop *StopRule `protobuf:"bytes,130,opt,name=stop,proto3" json:"stop,omitempty"`
+	// The job is a flow: it has no command, and its tasks are its steps.
+	Flow *Flow `protobuf:"bytes,180,opt,name=flow,proto3" json:"flow,omitempty"`
+	// Set by the coordinator, in the job of a step.
+	StepOf *StepOf `protobuf:"bytes,181,opt,name=step_of,json=stepOf,proto3" json:"step_of,omitempty"`
+	// Set by the coordinator, in the job of a schedule.
+	Firing *Firing `protobuf:"bytes,182,opt,name=firing,proto3" json:"firing,omitempty"`
+	// Not part of the identity of a point.
+	Notify        []*Notify `protobuf:"bytes,183,rep,name=notify,proto3" json:"notify,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1175,6 +1183,337 @@ func (x *JobSpec) GetStop() *StopRule {
 	return nil
 }
 
+func (x *JobSpec) GetFlow() *Flow {
+	if x != nil {
+		return x.Flow
+	}
+	return nil
+}
+
+func (x *JobSpec) GetStepOf() *StepOf {
+	if x != nil {
+		return x.StepOf
+	}
+	return nil
+}
+
+func (x *JobSpec) GetFiring() *Firing {
+	if x != nil {
+		return x.Firing
+	}
+	return nil
+}
+
+func (x *JobSpec) GetNotify() []*Notify {
+	if x != nil {
+		return x.Notify
+	}
+	return nil
+}
+
+// Flow is several jobs with conditions between them.
+type Flow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the file.
+	Steps []*FlowStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// For the days and times of its steps.
+	Calendar *BusinessCalendar `protobuf:"bytes,2,opt,name=calendar,proto3" json:"calendar,omitempty"`
+	// What `{day}` stands for, YYYY-MM-DD. Empty in a submit: the day of the run
+	// that it continues, or else today.
+	Day string `protobuf:"bytes,3,opt,name=day,proto3" json:"day,omitempty"`
+	// Names of steps that run again with all that follows them; that run alone;
+	// that do not run.
+	From []string `protobuf:"bytes,4,rep,name=from,proto3" json:"from,omitempty"`
+	Only []string `protobuf:"bytes,5,rep,name=only,proto3" json:"only,omitempty"`
+	Skip []string `protobuf:"bytes,6,rep,name=skip,proto3" json:"skip,omitempty"`
+	// Set by the coordinator.
+	Submitter     *Submitter `protobuf:"bytes,7,opt,name=submitter,proto3" json:"submitter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Flow) Reset() {
+	*x = Flow{}
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Flow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Flow) ProtoMessage() {}
+
+func (x *Flow) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Flow.ProtoReflect.Descriptor instead.
+func (*Flow) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Flow) GetSteps() []*FlowStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Flow) GetCalendar() *BusinessCalendar {
+	if x != nil {
+		return x.Calendar
+	}
+	return nil
+}
+
+func (x *Flow) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *Flow) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Flow) GetOnly() []string {
+	if x != nil {
+		return x.Only
+	}
+	return nil
+}
+
+func (x *Flow) GetSkip() []string {
+	if x != nil {
+		return x.Skip
+	}
+	return nil
+}
+
+func (x *Flow) GetSubmitter() *Submitter {
+	if x != nil {
+		return x.Submitter
+	}
+	return nil
+}
+
+type FlowStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its name is FLOW.STEP. `{day}` and `{STEP.KEY}` in it are replaced when it
+	// starts. A dependency on FLOW.OTHER means that step of the same run.
+	Spec *JobSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// A condition, see docs/flows.md. Empty: it starts at once.
+	After string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// A time of the flow's day, from "00:00" to "47:59".
+	NotBefore string `protobuf:"bytes,4,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	// How long it waits once its condition holds.
+	DelayMs int64 `protobuf:"varint,5,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	// As in Timetable. On other days it is skipped.
+	Days []string `protobuf:"bytes,6,rep,name=days,proto3" json:"days,omitempty"`
+	// It is late if it has not started or ended by these times of the flow's day,
+	// or lasts longer.
+	LateStart   string `protobuf:"bytes,7,opt,name=late_start,json=lateStart,proto3" json:"late_start,omitempty"`
+	LateEnd     string `protobuf:"bytes,8,opt,name=late_end,json=lateEnd,proto3" json:"late_end,omitempty"`
+	LateLastsMs int64  `protobuf:"varint,9,opt,name=late_lasts_ms,json=lateLastsMs,proto3" json:"late_lasts_ms,omitempty"`
+	MayFail     bool   `protobuf:"varint,10,opt,name=may_fail,json=mayFail,proto3" json:"may_fail,omitempty"`
+	// After a failure it runs again with this pause, for so long from its first start.
+	RetryEveryMs int64 `protobuf:"varint,11,opt,name=retry_every_ms,json=retryEveryMs,proto3" json:"retry_every_ms,omitempty"`
+	RetryForMs   int64 `protobuf:"varint,12,opt,name=retry_for_ms,json=retryForMs,proto3" json:"retry_for_ms,omitempty"`
+	// It never takes results of earlier runs.
+	NoReuse       bool `protobuf:"varint,13,opt,name=no_reuse,json=noReuse,proto3" json:"no_reuse,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowStep) Reset() {
+	*x = FlowStep{}
+	mi := &file_volley_v1_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowStep) ProtoMessage() {}
+
+func (x *FlowStep) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowStep.ProtoReflect.Descriptor instead.
+func (*FlowStep) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FlowStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FlowStep) GetSpec() *JobSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *FlowStep) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *FlowStep) GetNotBefore() string {
+	if x != nil {
+		return x.NotBefore
+	}
+	return ""
+}
+
+func (x *FlowStep) GetDelayMs() int64 {
+	if x != nil {
+		return x.DelayMs
+	}
+	return 0
+}
+
+func (x *FlowStep) GetDays() []string {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
+func (x *FlowStep) GetLateStart() string {
+	if x != nil {
+		return x.LateStart
+	}
+	return ""
+}
+
+func (x *FlowStep) GetLateEnd() string {
+	if x != nil {
+		return x.LateEnd
+	}
+	return ""
+}
+
+func (x *FlowStep) GetLateLastsMs() int64 {
+	if x != nil {
+		return x.LateLastsMs
+	}
+	return 0
+}
+
+func (x *FlowStep) GetMayFail() bool {
+	if x != nil {
+		return x.MayFail
+	}
+	return false
+}
+
+func (x *FlowStep) GetRetryEveryMs() int64 {
+	if x != nil {
+		return x.RetryEveryMs
+	}
+	return 0
+}
+
+func (x *FlowStep) GetRetryForMs() int64 {
+	if x != nil {
+		return x.RetryForMs
+	}
+	return 0
+}
+
+func (x *FlowStep) GetNoReuse() bool {
+	if x != nil {
+		return x.NoReuse
+	}
+	return false
+}
+
+// StepOf names a step of a flow.
+type StepOf struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Index         uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepOf) Reset() {
+	*x = StepOf{}
+	mi := &file_volley_v1_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepOf) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepOf) ProtoMessage() {}
+
+func (x *StepOf) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepOf.ProtoReflect.Descriptor instead.
+func (*StepOf) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StepOf) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *StepOf) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // Origin says what a job was made from. It is only shown: the submitter has put
 // the values into the commands.
 type Origin struct {
@@ -1189,7 +1528,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1201,7 +1540,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1214,7 +1553,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Origin) GetDefinition() string {
@@ -1261,7 +1600,7 @@ type AwsJob struct {
 
 func (x *AwsJob) Reset() {
 	*x = AwsJob{}
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1612,7 @@ func (x *AwsJob) String() string {
 func (*AwsJob) ProtoMessage() {}
 
 func (x *AwsJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1625,7 @@ func (x *AwsJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwsJob.ProtoReflect.Descriptor instead.
 func (*AwsJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AwsJob) GetIdPrefix() string {
@@ -1352,7 +1691,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1703,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1716,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Ulimit) GetName() string {
@@ -1417,7 +1756,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1768,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1781,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Secret) GetName() string {
@@ -1483,7 +1822,7 @@ type PlaceUse struct {
 
 func (x *PlaceUse) Reset() {
 	*x = PlaceUse{}
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1834,7 @@ func (x *PlaceUse) String() string {
 func (*PlaceUse) ProtoMessage() {}
 
 func (x *PlaceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1847,7 @@ func (x *PlaceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceUse.ProtoReflect.Descriptor instead.
 func (*PlaceUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PlaceUse) GetIndex() bool {
@@ -1568,7 +1907,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1919,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1932,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Checkpoint) GetDir() string {
@@ -1690,7 +2029,7 @@ type CheckpointSource struct {
 
 func (x *CheckpointSource) Reset() {
 	*x = CheckpointSource{}
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +2041,7 @@ func (x *CheckpointSource) String() string {
 func (*CheckpointSource) ProtoMessage() {}
 
 func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +2054,7 @@ func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSource.ProtoReflect.Descriptor instead.
 func (*CheckpointSource) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CheckpointSource) GetFirst() uint64 {
@@ -1784,7 +2123,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +2135,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +2148,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Placement) GetPool() string {
@@ -1873,7 +2212,7 @@ type MultiNode struct {
 
 func (x *MultiNode) Reset() {
 	*x = MultiNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +2224,7 @@ func (x *MultiNode) String() string {
 func (*MultiNode) ProtoMessage() {}
 
 func (x *MultiNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +2237,7 @@ func (x *MultiNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiNode.ProtoReflect.Descriptor instead.
 func (*MultiNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MultiNode) GetNodes() uint32 {
@@ -1980,7 +2319,7 @@ type SweepPoint struct {
 
 func (x *SweepPoint) Reset() {
 	*x = SweepPoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2331,7 @@ func (x *SweepPoint) String() string {
 func (*SweepPoint) ProtoMessage() {}
 
 func (x *SweepPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2344,7 @@ func (x *SweepPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepPoint.ProtoReflect.Descriptor instead.
 func (*SweepPoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SweepPoint) GetJob() uint64 {
@@ -2051,7 +2390,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2402,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2415,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -2138,7 +2477,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2489,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2502,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EnvVar) GetName() string {
@@ -2190,7 +2529,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2541,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2554,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Label) GetKey() string {
@@ -2247,7 +2586,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2598,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2611,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -2353,7 +2692,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2704,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2717,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -2439,7 +2778,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2790,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2803,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Table) GetColumns() []string {
@@ -2513,7 +2852,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2864,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2877,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2657,7 +2996,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +3008,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +3021,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Param) GetName() string {
@@ -2787,7 +3126,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +3138,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +3151,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -2837,7 +3176,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +3188,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3201,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -2910,7 +3249,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3261,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3274,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -3009,7 +3348,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3360,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3373,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Map) GetOver() string {
@@ -3168,7 +3507,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3519,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3532,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -3293,7 +3632,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3644,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3657,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -3350,7 +3689,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3701,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3714,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -3414,7 +3753,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3765,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3778,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -3520,7 +3859,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3871,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3884,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -3609,7 +3948,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3960,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3973,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -3691,7 +4030,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +4042,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +4055,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -3747,7 +4086,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3759,7 +4098,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3772,7 +4111,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -3803,7 +4142,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +4154,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +4167,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -3873,7 +4212,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3885,7 +4224,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3898,7 +4237,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -3939,7 +4278,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4290,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4303,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -4010,7 +4349,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4361,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4374,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -4117,7 +4456,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4468,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4481,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Metric) GetName() string {
@@ -4207,7 +4546,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4558,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4571,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Input) GetPath() string {
@@ -4332,7 +4671,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4683,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4696,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -4402,7 +4741,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4753,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4766,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -4539,6 +4878,10 @@ type Job struct {
 	SweepTask string `protobuf:"bytes,140,opt,name=sweep_task,json=sweepTask,proto3" json:"sweep_task,omitempty"`
 	// It is a sweep whose tasks run as point jobs.
 	MultiNodeSweep bool `protobuf:"varint,141,opt,name=multi_node_sweep,json=multiNodeSweep,proto3" json:"multi_node_sweep,omitempty"`
+	// It is a flow; `size` counts its steps.
+	Flow bool `protobuf:"varint,180,opt,name=flow,proto3" json:"flow,omitempty"`
+	// Of the job of a step: the id of its flow.
+	FlowId string `protobuf:"bytes,181,opt,name=flow_id,json=flowId,proto3" json:"flow_id,omitempty"`
 	// Who submitted it, see JobService.SubmitJob; empty: not known.
 	User string `protobuf:"bytes,25,opt,name=user,proto3" json:"user,omitempty"`
 	// Work lost to interruptions; not set: none.
@@ -4578,7 +4921,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4933,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4946,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Job) GetId() string {
@@ -4795,6 +5138,20 @@ func (x *Job) GetMultiNodeSweep() bool {
 	return false
 }
 
+func (x *Job) GetFlow() bool {
+	if x != nil {
+		return x.Flow
+	}
+	return false
+}
+
+func (x *Job) GetFlowId() string {
+	if x != nil {
+		return x.FlowId
+	}
+	return ""
+}
+
 func (x *Job) GetUser() string {
 	if x != nil {
 		return x.User
@@ -4923,7 +5280,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5292,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5305,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -5017,7 +5374,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5029,7 +5386,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5042,7 +5399,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -5087,7 +5444,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5456,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5469,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -5153,7 +5510,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5522,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5535,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -5225,7 +5582,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5594,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5607,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -5373,7 +5730,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5385,7 +5742,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5398,7 +5755,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -5528,7 +5885,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5897,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5910,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -5703,7 +6060,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +6072,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +6085,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -5770,7 +6127,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +6139,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +6152,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5830,7 +6187,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x13volley/v1/tag.proto\"\xd0\x0f\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\"\x93\x11\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -5891,7 +6248,40 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"provenance\x18< \x01(\v2\x15.volley.v1.ProvenanceB\x04\x80\xd3\x18\bR\n" +
 	"provenance\x12.\n" +
-	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\"f\n" +
+	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\x12*\n" +
+	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
+	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x120\n" +
+	"\x06firing\x18\xb6\x01 \x01(\v2\x11.volley.v1.FiringB\x04\x80\xd3\x18\bR\x06firing\x120\n" +
+	"\x06notify\x18\xb7\x01 \x03(\v2\x11.volley.v1.NotifyB\x04\x80\xd3\x18\bR\x06notify\"\x96\x02\n" +
+	"\x04Flow\x12/\n" +
+	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
+	"\bcalendar\x18\x02 \x01(\v2\x1b.volley.v1.BusinessCalendarB\x04\x80\xd3\x18\bR\bcalendar\x12\x16\n" +
+	"\x03day\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x03day\x12\x18\n" +
+	"\x04from\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\x04from\x12\x18\n" +
+	"\x04only\x18\x05 \x03(\tB\x04\x80\xd3\x18\bR\x04only\x12\x18\n" +
+	"\x04skip\x18\x06 \x03(\tB\x04\x80\xd3\x18\bR\x04skip\x128\n" +
+	"\tsubmitter\x18\a \x01(\v2\x14.volley.v1.SubmitterB\x04\x80\xd3\x18\bR\tsubmitter\"\xd4\x03\n" +
+	"\bFlowStep\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x12,\n" +
+	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecB\x04\x80\xd3\x18\bR\x04spec\x12\x1a\n" +
+	"\x05after\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x05after\x12#\n" +
+	"\n" +
+	"not_before\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\tnotBefore\x12\x1f\n" +
+	"\bdelay_ms\x18\x05 \x01(\x03B\x04\x80\xd3\x18\bR\adelayMs\x12\x18\n" +
+	"\x04days\x18\x06 \x03(\tB\x04\x80\xd3\x18\bR\x04days\x12#\n" +
+	"\n" +
+	"late_start\x18\a \x01(\tB\x04\x80\xd3\x18\bR\tlateStart\x12\x1f\n" +
+	"\blate_end\x18\b \x01(\tB\x04\x80\xd3\x18\bR\alateEnd\x12(\n" +
+	"\rlate_lasts_ms\x18\t \x01(\x03B\x04\x80\xd3\x18\bR\vlateLastsMs\x12\x1f\n" +
+	"\bmay_fail\x18\n" +
+	" \x01(\bB\x04\x80\xd3\x18\bR\amayFail\x12*\n" +
+	"\x0eretry_every_ms\x18\v \x01(\x03B\x04\x80\xd3\x18\bR\fretryEveryMs\x12&\n" +
+	"\fretry_for_ms\x18\f \x01(\x03B\x04\x80\xd3\x18\bR\n" +
+	"retryForMs\x12\x1f\n" +
+	"\bno_reuse\x18\r \x01(\bB\x04\x80\xd3\x18\bR\anoReuse\"<\n" +
+	"\x06StepOf\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
+	"\x05index\x18\x02 \x01(\rB\x04\x80\xd3\x18\bR\x05index\"f\n" +
 	"\x06Origin\x12$\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\n" +
@@ -6158,7 +6548,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\x8f\v\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xbe\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6192,7 +6582,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"multi_node\x18\x18 \x01(\bR\tmultiNode\x12\x1e\n" +
 	"\n" +
 	"sweep_task\x18\x8c\x01 \x01(\tR\tsweepTask\x12)\n" +
-	"\x10multi_node_sweep\x18\x8d\x01 \x01(\bR\x0emultiNodeSweep\x12\x12\n" +
+	"\x10multi_node_sweep\x18\x8d\x01 \x01(\bR\x0emultiNodeSweep\x12\x13\n" +
+	"\x04flow\x18\xb4\x01 \x01(\bR\x04flow\x12\x18\n" +
+	"\aflow_id\x18\xb5\x01 \x01(\tR\x06flowId\x12\x12\n" +
 	"\x04user\x18\x19 \x01(\tR\x04user\x12>\n" +
 	"\rinterruptions\x18\x1a \x01(\v2\x18.volley.v1.InterruptionsR\rinterruptions\x12$\n" +
 	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12\x1b\n" +
@@ -6394,7 +6786,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -6408,158 +6800,173 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(Goal)(0),                // 9: volley.v1.Goal
 	(StoreTrouble)(0),        // 10: volley.v1.StoreTrouble
 	(*JobSpec)(nil),          // 11: volley.v1.JobSpec
-	(*Origin)(nil),           // 12: volley.v1.Origin
-	(*AwsJob)(nil),           // 13: volley.v1.AwsJob
-	(*Ulimit)(nil),           // 14: volley.v1.Ulimit
-	(*Secret)(nil),           // 15: volley.v1.Secret
-	(*PlaceUse)(nil),         // 16: volley.v1.PlaceUse
-	(*Checkpoint)(nil),       // 17: volley.v1.Checkpoint
-	(*CheckpointSource)(nil), // 18: volley.v1.CheckpointSource
-	(*Placement)(nil),        // 19: volley.v1.Placement
-	(*MultiNode)(nil),        // 20: volley.v1.MultiNode
-	(*SweepPoint)(nil),       // 21: volley.v1.SweepPoint
-	(*NodeGroup)(nil),        // 22: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 23: volley.v1.EnvVar
-	(*Label)(nil),            // 24: volley.v1.Label
-	(*Space)(nil),            // 25: volley.v1.Space
-	(*Sweep)(nil),            // 26: volley.v1.Sweep
-	(*Table)(nil),            // 27: volley.v1.Table
-	(*Value)(nil),            // 28: volley.v1.Value
-	(*Param)(nil),            // 29: volley.v1.Param
-	(*Choices)(nil),          // 30: volley.v1.Choices
-	(*FloatRange)(nil),       // 31: volley.v1.FloatRange
-	(*IntRange)(nil),         // 32: volley.v1.IntRange
-	(*Map)(nil),              // 33: volley.v1.Map
-	(*DataSet)(nil),          // 34: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 35: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 36: volley.v1.EarlierRows
-	(*Shard)(nil),            // 37: volley.v1.Shard
-	(*Resources)(nil),        // 38: volley.v1.Resources
-	(*GpuRequest)(nil),       // 39: volley.v1.GpuRequest
-	(*Retry)(nil),            // 40: volley.v1.Retry
-	(*MaxFailures)(nil),      // 41: volley.v1.MaxFailures
-	(*RetryRule)(nil),        // 42: volley.v1.RetryRule
-	(*Dependency)(nil),       // 43: volley.v1.Dependency
-	(*Deferred)(nil),         // 44: volley.v1.Deferred
-	(*DeferredRecords)(nil),  // 45: volley.v1.DeferredRecords
-	(*Metric)(nil),           // 46: volley.v1.Metric
-	(*Input)(nil),            // 47: volley.v1.Input
-	(*ProjectLayout)(nil),    // 48: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 49: volley.v1.Counts
-	(*Job)(nil),              // 50: volley.v1.Job
-	(*RecordCounts)(nil),     // 51: volley.v1.RecordCounts
-	(*Money)(nil),            // 52: volley.v1.Money
-	(*Interruptions)(nil),    // 53: volley.v1.Interruptions
-	(*Best)(nil),             // 54: volley.v1.Best
-	(*Attempt)(nil),          // 55: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 56: volley.v1.GpuUsage
-	(*Child)(nil),            // 57: volley.v1.Child
-	(*Saved)(nil),            // 58: volley.v1.Saved
-	(*Saving)(nil),           // 59: volley.v1.Saving
-	(*ResultTable)(nil),      // 60: volley.v1.ResultTable
-	(*Companion)(nil),        // 61: volley.v1.Companion
-	(*JobInputs)(nil),        // 62: volley.v1.JobInputs
-	(*Outputs)(nil),          // 63: volley.v1.Outputs
-	(*LimitUse)(nil),         // 64: volley.v1.LimitUse
-	(*Container)(nil),        // 65: volley.v1.Container
-	(*Tag)(nil),              // 66: volley.v1.Tag
-	(*Provenance)(nil),       // 67: volley.v1.Provenance
-	(*StopRule)(nil),         // 68: volley.v1.StopRule
-	(*Grow)(nil),             // 69: volley.v1.Grow
-	(*ImageWait)(nil),        // 70: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 71: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 72: volley.v1.EarlyStop
+	(*Flow)(nil),             // 12: volley.v1.Flow
+	(*FlowStep)(nil),         // 13: volley.v1.FlowStep
+	(*StepOf)(nil),           // 14: volley.v1.StepOf
+	(*Origin)(nil),           // 15: volley.v1.Origin
+	(*AwsJob)(nil),           // 16: volley.v1.AwsJob
+	(*Ulimit)(nil),           // 17: volley.v1.Ulimit
+	(*Secret)(nil),           // 18: volley.v1.Secret
+	(*PlaceUse)(nil),         // 19: volley.v1.PlaceUse
+	(*Checkpoint)(nil),       // 20: volley.v1.Checkpoint
+	(*CheckpointSource)(nil), // 21: volley.v1.CheckpointSource
+	(*Placement)(nil),        // 22: volley.v1.Placement
+	(*MultiNode)(nil),        // 23: volley.v1.MultiNode
+	(*SweepPoint)(nil),       // 24: volley.v1.SweepPoint
+	(*NodeGroup)(nil),        // 25: volley.v1.NodeGroup
+	(*EnvVar)(nil),           // 26: volley.v1.EnvVar
+	(*Label)(nil),            // 27: volley.v1.Label
+	(*Space)(nil),            // 28: volley.v1.Space
+	(*Sweep)(nil),            // 29: volley.v1.Sweep
+	(*Table)(nil),            // 30: volley.v1.Table
+	(*Value)(nil),            // 31: volley.v1.Value
+	(*Param)(nil),            // 32: volley.v1.Param
+	(*Choices)(nil),          // 33: volley.v1.Choices
+	(*FloatRange)(nil),       // 34: volley.v1.FloatRange
+	(*IntRange)(nil),         // 35: volley.v1.IntRange
+	(*Map)(nil),              // 36: volley.v1.Map
+	(*DataSet)(nil),          // 37: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 38: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 39: volley.v1.EarlierRows
+	(*Shard)(nil),            // 40: volley.v1.Shard
+	(*Resources)(nil),        // 41: volley.v1.Resources
+	(*GpuRequest)(nil),       // 42: volley.v1.GpuRequest
+	(*Retry)(nil),            // 43: volley.v1.Retry
+	(*MaxFailures)(nil),      // 44: volley.v1.MaxFailures
+	(*RetryRule)(nil),        // 45: volley.v1.RetryRule
+	(*Dependency)(nil),       // 46: volley.v1.Dependency
+	(*Deferred)(nil),         // 47: volley.v1.Deferred
+	(*DeferredRecords)(nil),  // 48: volley.v1.DeferredRecords
+	(*Metric)(nil),           // 49: volley.v1.Metric
+	(*Input)(nil),            // 50: volley.v1.Input
+	(*ProjectLayout)(nil),    // 51: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 52: volley.v1.Counts
+	(*Job)(nil),              // 53: volley.v1.Job
+	(*RecordCounts)(nil),     // 54: volley.v1.RecordCounts
+	(*Money)(nil),            // 55: volley.v1.Money
+	(*Interruptions)(nil),    // 56: volley.v1.Interruptions
+	(*Best)(nil),             // 57: volley.v1.Best
+	(*Attempt)(nil),          // 58: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 59: volley.v1.GpuUsage
+	(*Child)(nil),            // 60: volley.v1.Child
+	(*Saved)(nil),            // 61: volley.v1.Saved
+	(*Saving)(nil),           // 62: volley.v1.Saving
+	(*ResultTable)(nil),      // 63: volley.v1.ResultTable
+	(*Companion)(nil),        // 64: volley.v1.Companion
+	(*JobInputs)(nil),        // 65: volley.v1.JobInputs
+	(*Outputs)(nil),          // 66: volley.v1.Outputs
+	(*LimitUse)(nil),         // 67: volley.v1.LimitUse
+	(*Container)(nil),        // 68: volley.v1.Container
+	(*Tag)(nil),              // 69: volley.v1.Tag
+	(*Provenance)(nil),       // 70: volley.v1.Provenance
+	(*StopRule)(nil),         // 71: volley.v1.StopRule
+	(*Firing)(nil),           // 72: volley.v1.Firing
+	(*Notify)(nil),           // 73: volley.v1.Notify
+	(*BusinessCalendar)(nil), // 74: volley.v1.BusinessCalendar
+	(*Submitter)(nil),        // 75: volley.v1.Submitter
+	(*Grow)(nil),             // 76: volley.v1.Grow
+	(*ImageWait)(nil),        // 77: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 78: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 79: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	23, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	25, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	38, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	40, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	41, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	43, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	44, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	46, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	60, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	61, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	48, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	47, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	62, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	63, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	24, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	19, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	20, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	21, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	64, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	17, // 19: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	15, // 20: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	16, // 21: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	65, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	12, // 23: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	66, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	13, // 25: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	67, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	68, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	24, // 28: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	24, // 29: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	14, // 30: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	18, // 31: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	24, // 32: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 33: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 34: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	22, // 35: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	26, // 36: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	23, // 37: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	38, // 38: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	26, // 39: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	33, // 40: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 41: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	29, // 42: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	27, // 43: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	28, // 44: volley.v1.Table.cells:type_name -> volley.v1.Value
-	30, // 45: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	31, // 46: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	32, // 47: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	28, // 48: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 49: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 50: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 51: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	37, // 52: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	34, // 53: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 54: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	69, // 55: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	35, // 56: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	35, // 57: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	36, // 58: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	39, // 59: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	42, // 60: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 61: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 62: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	45, // 63: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 64: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 65: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 66: volley.v1.Job.state:type_name -> volley.v1.JobState
-	49, // 67: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	24, // 68: volley.v1.Job.labels:type_name -> volley.v1.Label
-	54, // 69: volley.v1.Job.best:type_name -> volley.v1.Best
-	46, // 70: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	53, // 71: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	52, // 72: volley.v1.Job.cost:type_name -> volley.v1.Money
-	51, // 73: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	70, // 74: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	66, // 75: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	56, // 76: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 77: volley.v1.Child.state:type_name -> volley.v1.JobState
-	55, // 78: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	71, // 79: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	59, // 80: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	58, // 81: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	72, // 82: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 83: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	28, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	41, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	43, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	44, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	46, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	47, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	49, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	63, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	64, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	51, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	50, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	65, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	66, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	27, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	22, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	23, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	24, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	67, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	20, // 19: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18, // 20: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19, // 21: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	68, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	15, // 23: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	69, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16, // 25: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	70, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	71, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	12, // 28: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14, // 29: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	72, // 30: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	73, // 31: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	13, // 32: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	74, // 33: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	75, // 34: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11, // 35: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27, // 36: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27, // 37: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17, // 38: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21, // 39: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27, // 40: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 41: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 42: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25, // 43: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29, // 44: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26, // 45: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	41, // 46: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29, // 47: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	36, // 48: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 49: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	32, // 50: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	30, // 51: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	31, // 52: volley.v1.Table.cells:type_name -> volley.v1.Value
+	33, // 53: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	34, // 54: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	35, // 55: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	31, // 56: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 57: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 58: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 59: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	40, // 60: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	37, // 61: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 62: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	76, // 63: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	38, // 64: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	38, // 65: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	39, // 66: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	42, // 67: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	45, // 68: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 69: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 70: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	48, // 71: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 72: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	9,  // 73: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 74: volley.v1.Job.state:type_name -> volley.v1.JobState
+	52, // 75: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27, // 76: volley.v1.Job.labels:type_name -> volley.v1.Label
+	57, // 77: volley.v1.Job.best:type_name -> volley.v1.Best
+	49, // 78: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	56, // 79: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	55, // 80: volley.v1.Job.cost:type_name -> volley.v1.Money
+	54, // 81: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	77, // 82: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	69, // 83: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	59, // 84: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 85: volley.v1.Child.state:type_name -> volley.v1.JobState
+	58, // 86: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	78, // 87: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	62, // 88: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	61, // 89: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	79, // 90: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 91: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -6567,6 +6974,7 @@ func file_volley_v1_job_proto_init() {
 	if File_volley_v1_job_proto != nil {
 		return
 	}
+	file_volley_v1_calendar_proto_init()
 	file_volley_v1_companion_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
@@ -6574,43 +6982,45 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_job_input_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
+	file_volley_v1_notify_proto_init()
 	file_volley_v1_output_proto_init()
 	file_volley_v1_provenance_proto_init()
+	file_volley_v1_submitter_proto_init()
 	file_volley_v1_tag_proto_init()
-	file_volley_v1_job_proto_msgTypes[14].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[20].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[18].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[21].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[26].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[29].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[34].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[44].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[45].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[47].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[48].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   49,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
