@@ -22,20 +22,22 @@ const (
 )
 
 // Timetable says when a schedule fires. Its texts are those of a job file, see
-// docs/schedules.md. It has `cron`, or `every`, or `at`.
+// docs/calendars.md. It has one of `cron`, `every` and `at`.
 type Timetable struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Days in words. Any of them counts. Empty: every day.
 	Days []string `protobuf:"bytes,1,rep,name=days,proto3" json:"days,omitempty"`
 	// Times of day, from "00:00" to "47:59".
-	At      []string `protobuf:"bytes,2,rep,name=at,proto3" json:"at,omitempty"`
-	EveryMs int64    `protobuf:"varint,3,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
+	At []string `protobuf:"bytes,2,rep,name=at,proto3" json:"at,omitempty"`
+	// Elapsed time between runs, at least a second.
+	EveryMs int64 `protobuf:"varint,3,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
 	// Five fields, or AWS's cron(…), rate(…) or at(…).
 	Cron     string            `protobuf:"bytes,4,opt,name=cron,proto3" json:"cron,omitempty"`
 	Calendar *BusinessCalendar `protobuf:"bytes,5,opt,name=calendar,proto3" json:"calendar,omitempty"`
-	// What becomes of a run on a closed day: "skip" (or empty), "before", "after", "run".
+	// What becomes of a run on a closed day: "skip", "before", "after" or "run".
+	// Empty: "skip" if the calendar has holidays or a weekend, else "run".
 	Closed string `protobuf:"bytes,6,opt,name=closed,proto3" json:"closed,omitempty"`
-	// The most days by which a run is moved. 0: the default.
+	// The most days by which a run is moved. 0: 31.
 	ShiftDays uint32 `protobuf:"varint,7,opt,name=shift_days,json=shiftDays,proto3" json:"shift_days,omitempty"`
 	// The first and last day, or moment in RFC 3339. Empty: no bound.
 	From          string `protobuf:"bytes,8,opt,name=from,proto3" json:"from,omitempty"`
@@ -148,7 +150,13 @@ type BusinessCalendar struct {
 	// The time at which a business day begins. Empty: "00:00".
 	DayStarts string `protobuf:"bytes,4,opt,name=day_starts,json=dayStarts,proto3" json:"day_starts,omitempty"`
 	// The day on which a business month begins. 0: the first.
-	MonthStarts   uint32 `protobuf:"varint,5,opt,name=month_starts,json=monthStarts,proto3" json:"month_starts,omitempty"`
+	MonthStarts uint32 `protobuf:"varint,5,opt,name=month_starts,json=monthStarts,proto3" json:"month_starts,omitempty"`
+	// The weekdays that are closed, or "none". Empty: Saturday and Sunday.
+	Weekend []string `protobuf:"bytes,6,rep,name=weekend,proto3" json:"weekend,omitempty"`
+	// More closed days, in words as in Timetable.days.
+	Holidays []string `protobuf:"bytes,7,rep,name=holidays,proto3" json:"holidays,omitempty"`
+	// Days that are open whatever else is said of them, in the same words.
+	Workdays      []string `protobuf:"bytes,8,rep,name=workdays,proto3" json:"workdays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -218,7 +226,29 @@ func (x *BusinessCalendar) GetMonthStarts() uint32 {
 	return 0
 }
 
-// HolidayList is what the client has read from a file.
+func (x *BusinessCalendar) GetWeekend() []string {
+	if x != nil {
+		return x.Weekend
+	}
+	return nil
+}
+
+func (x *BusinessCalendar) GetHolidays() []string {
+	if x != nil {
+		return x.Holidays
+	}
+	return nil
+}
+
+func (x *BusinessCalendar) GetWorkdays() []string {
+	if x != nil {
+		return x.Workdays
+	}
+	return nil
+}
+
+// HolidayList is what the client has read from a file. It speaks for the years
+// from that of its first holiday to that of its last.
 type HolidayList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The file's name, for messages.
@@ -403,14 +433,17 @@ const file_volley_v1_calendar_proto_rawDesc = "" +
 	"\n" +
 	"shift_days\x18\a \x01(\rB\x04\x80\xd3\x18\bR\tshiftDays\x12\x18\n" +
 	"\x04from\x18\b \x01(\tB\x04\x80\xd3\x18\bR\x04from\x12\x1a\n" +
-	"\x05until\x18\t \x01(\tB\x04\x80\xd3\x18\bR\x05until\"\xcf\x01\n" +
+	"\x05until\x18\t \x01(\tB\x04\x80\xd3\x18\bR\x05until\"\xb3\x02\n" +
 	"\x10BusinessCalendar\x12\x18\n" +
 	"\x04zone\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04zone\x12\x1f\n" +
 	"\bbuilt_in\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\abuiltIn\x122\n" +
 	"\x05lists\x18\x03 \x03(\v2\x16.volley.v1.HolidayListB\x04\x80\xd3\x18\bR\x05lists\x12#\n" +
 	"\n" +
 	"day_starts\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\tdayStarts\x12'\n" +
-	"\fmonth_starts\x18\x05 \x01(\rB\x04\x80\xd3\x18\bR\vmonthStarts\"a\n" +
+	"\fmonth_starts\x18\x05 \x01(\rB\x04\x80\xd3\x18\bR\vmonthStarts\x12\x1e\n" +
+	"\aweekend\x18\x06 \x03(\tB\x04\x80\xd3\x18\bR\aweekend\x12 \n" +
+	"\bholidays\x18\a \x03(\tB\x04\x80\xd3\x18\bR\bholidays\x12 \n" +
+	"\bworkdays\x18\b \x03(\tB\x04\x80\xd3\x18\bR\bworkdays\"a\n" +
 	"\vHolidayList\x12\x1c\n" +
 	"\x06source\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x06source\x124\n" +
 	"\bholidays\x18\x02 \x03(\v2\x12.volley.v1.HolidayB\x04\x80\xd3\x18\bR\bholidays\";\n" +
