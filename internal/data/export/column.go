@@ -35,6 +35,8 @@ type column struct {
 
 	// The numbers of values. leaves are all but the objects that have members, also null.
 	leaves, lists, objects uint64
+	// float32s counts the leaves that come from vectors and lose nothing in 32 bits.
+	float32s uint64
 	// firstLeaf and firstObject order the columns as they first occur, from 1. 0: there was no such value.
 	firstLeaf, firstObject uint64
 	// element is what the lists hold; nil: they were empty, or were not looked into.
@@ -125,6 +127,17 @@ func (c *column) widen(v value) {
 	default:
 	}
 	c.addKind(v.kind)
+}
+
+// addVector notes the elements of a vector.
+func (c *column) addVector(v value) {
+	c.addKind(kindFloat)
+	for f := range vectorElements(v) {
+		c.leaves++
+		if float64(float32(f)) == f {
+			c.float32s++
+		}
+	}
 }
 
 func (c *column) addKind(k kind) {

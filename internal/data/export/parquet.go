@@ -91,6 +91,13 @@ func (e *parquetEncoder) addValue(t *parquetType, v value, at levels) {
 	case asJSON:
 		e.addLeaf(t.firstLeaf, parquet.ByteArrayValue(v.appendJSON(nil)), at)
 	case asList:
+		if v.kind == kindVector {
+			for f := range vectorElements(v) {
+				e.addValue(t.children[0], floatValue(f), inner)
+				inner.repetition = inner.repeated
+			}
+			return
+		}
 		elements := e.walker.elements(v.text, at.depth)
 		for _, element := range elements {
 			e.addValue(t.children[0], parseValue(element), inner)
@@ -135,6 +142,8 @@ func (e *parquetEncoder) addLeaf(leaf int, v parquet.Value, at levels) {
 // parquetScalar returns a scalar in the type of its column.
 func parquetScalar(k kind, v value) parquet.Value {
 	switch {
+	case k == kindFloat32:
+		return parquet.FloatValue(float32(v.float()))
 	case k == kindInt, k == kindTime:
 		return parquet.Int64Value(v.int())
 	case k == kindFloat && v.kind == kindText:

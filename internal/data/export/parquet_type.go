@@ -66,6 +66,9 @@ func newParquetType(c *column, depth, firstLeaf int) (*parquetType, parquet.Node
 	switch t.shape {
 	case asScalar:
 		t.kind, t.endLeaf = c.scalarKind(true), firstLeaf+1
+		if c.float32s > 0 && c.float32s == c.leaves {
+			t.kind = kindFloat32
+		}
 		node = scalarNode(t.kind)
 	case asJSON:
 		node, t.endLeaf = parquet.JSON(), firstLeaf+1
@@ -91,6 +94,8 @@ func scalarNode(k kind) parquet.Node {
 		return parquet.Int(64)
 	case kindFloat:
 		return parquet.Leaf(parquet.DoubleType)
+	case kindFloat32: // embeddings hardly shrink, and Snappy finds that out fast
+		return parquet.Compressed(parquet.Leaf(parquet.FloatType), &parquet.Snappy)
 	case kindBool:
 		return parquet.Leaf(parquet.BooleanType)
 	case kindTime:

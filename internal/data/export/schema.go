@@ -81,9 +81,18 @@ func (s *schema) addDocument(group *column, doc string, buf []rows.Member) []row
 		return members[:0]
 	}
 	for _, m := range members {
-		s.addCell(group, rows.Unquote(m.Key), compactValue(m.Value))
+		s.addCell(group, rows.Unquote(m.Key), s.cellValue(m.Value))
 	}
 	return members
+}
+
+func (s *schema) cellValue(member string) value {
+	if s.format == Parquet {
+		if vector, ok := parseVector(member); ok {
+			return vector
+		}
+	}
+	return compactValue(member)
 }
 
 func (s *schema) addCell(group *column, name string, v value) {
@@ -121,6 +130,9 @@ func (s *schema) observeValue(c *column, v value, depth int, isParam bool) {
 	switch v.kind {
 	case kindObject:
 		c.objects++
+	case kindVector:
+		c.lists++
+		c.listElement().addVector(v)
 	case kindList:
 		if c.lists++; s.format == Parquet && depth < maxDepth { // the only format with types for elements
 			for _, element := range s.walker.elements(v.text, depth) {

@@ -32,6 +32,10 @@ const (
 	// kindList and kindObject are compact JSON.
 	kindList
 	kindObject
+	// kindVector is a list of floats, with 8 bytes of text for each. Only Parquet has it: see parseVector.
+	kindVector
+	// kindFloat32 is only the type of a Parquet column.
+	kindFloat32
 )
 
 // value is a cell. The zero value is null. It is no interface, which would cost an allocation for each cell.
@@ -191,6 +195,12 @@ func (v value) appendJSON(b []byte) []byte {
 		}
 		b, _ = render.AppendJSON(b, v.float()) // no float fails
 		return b
+	case kindVector:
+		separator := byte('[')
+		for f := range vectorElements(v) {
+			b, separator = floatValue(f).appendJSON(append(b, separator)), ','
+		}
+		return append(b, ']')
 	case kindText, kindTime:
 		b, _ = render.AppendJSON(b, v.String()) // no text fails
 		return b
