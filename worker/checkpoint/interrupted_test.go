@@ -178,18 +178,20 @@ func TestInterruptedSave(t *testing.T) {
 			do(t, both, slices.Concat(p.save(1), p.save(2)))
 			second, steps := texts(t, both), p.save(2)
 			for _, k := range tasks[name] {
-				for {
+				for try := 1; ; try++ {
 					began := k.saves(steps[:min(k.after+1, len(steps))])
+					// A file that took over a tick and is followed by another counts as whole. Some steps always take so long.
+					mayBeDelayed := try < 3 && time.Since(began) > fileClockTick/2
 					want := map[byte]map[string]string{'1': k.first, '2': second, '=': texts(t, k.dir), '-': {}}[k.want]
 					got, looked := k.saved(k.after == len(steps))
 					if maps.Equal(got, want) {
 						break
 					}
-					if max(k.firstTook, looked.Sub(began)) < quietTime/2 {
+					if !mayBeDelayed && max(k.firstTook, looked.Sub(began)) < quietTime/2 {
 						t.Errorf("after step %d, known %v: want %c, which is %v; got %v", k.after, k.known, k.want, sizes(want), sizes(got))
 						break
 					}
-					// The machine was so busy that the directory has rested in the middle of a save.
+					// The machine was so busy that the directory has rested, or its clock has ticked, in the middle of a save.
 					k = newInterruptedTask(t, p.save(1), k.after, k.want, k.known)
 					_ = clock.Sleep(t.Context(), quietTime+2*fileClockTick)
 				}
