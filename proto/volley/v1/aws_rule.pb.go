@@ -30,8 +30,8 @@ type AwsRule struct {
 	Json string `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
 	// The region in its events and ARNs.
 	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// Only changes to these states can match its pattern. Empty: none can.
-	States []JobState `protobuf:"varint,3,rep,packed,name=states,proto3,enum=volley.v1.JobState" json:"states,omitempty"`
+	// Only changes to these values of JobState can match its pattern. Empty: none can.
+	States []int32 `protobuf:"varint,3,rep,packed,name=states,proto3" json:"states,omitempty"`
 	// Whether those of the tasks of arrays and multi-node jobs can.
 	Tasks bool `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// Whether "Batch Job Queue Blocked" can.
@@ -84,7 +84,7 @@ func (x *AwsRule) GetRegion() string {
 	return ""
 }
 
-func (x *AwsRule) GetStates() []JobState {
+func (x *AwsRule) GetStates() []int32 {
 	if x != nil {
 		return x.States
 	}
@@ -109,11 +109,11 @@ var File_volley_v1_aws_rule_proto protoreflect.FileDescriptor
 
 const file_volley_v1_aws_rule_proto_rawDesc = "" +
 	"\n" +
-	"\x18volley/v1/aws_rule.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xb0\x01\n" +
+	"\x18volley/v1/aws_rule.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x9b\x01\n" +
 	"\aAwsRule\x12\x18\n" +
 	"\x04json\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04json\x12\x1c\n" +
-	"\x06region\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x06region\x121\n" +
-	"\x06states\x18\x03 \x03(\x0e2\x13.volley.v1.JobStateB\x04\x80\xd3\x18\bR\x06states\x12\x1a\n" +
+	"\x06region\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x06region\x12\x1c\n" +
+	"\x06states\x18\x03 \x03(\x05B\x04\x80\xd3\x18\bR\x06states\x12\x1a\n" +
 	"\x05tasks\x18\x04 \x01(\bB\x04\x80\xd3\x18\bR\x05tasks\x12\x1e\n" +
 	"\ablocked\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\ablockedB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
@@ -132,15 +132,13 @@ func file_volley_v1_aws_rule_proto_rawDescGZIP() []byte {
 var file_volley_v1_aws_rule_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
 var file_volley_v1_aws_rule_proto_goTypes = []any{
 	(*AwsRule)(nil), // 0: volley.v1.AwsRule
-	(JobState)(0),   // 1: volley.v1.JobState
 }
 var file_volley_v1_aws_rule_proto_depIdxs = []int32{
-	1, // 0: volley.v1.AwsRule.states:type_name -> volley.v1.JobState
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	0, // [0:0] is the sub-list for method output_type
+	0, // [0:0] is the sub-list for method input_type
+	0, // [0:0] is the sub-list for extension type_name
+	0, // [0:0] is the sub-list for extension extendee
+	0, // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_aws_rule_proto_init() }
@@ -149,7 +147,6 @@ func file_volley_v1_aws_rule_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
-	file_volley_v1_job_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
