@@ -114,8 +114,22 @@ type applyContext struct {
 	// effects are those of the entry so far.
 	effects []Effect
 	events  eventRecorder
+	// raised has the occurrences of the entry that are no change of state.
+	raised []raisedOccurrence
 	// faultinject does nothing except in the simulator, see Plant.
 	faultinject faultHooks
 }
 
 func (s *applyContext) emit(e Effect) { s.effects = append(s.effects, e) }
+
+// raisedOccurrence is an occurrence with those who have asked for it.
+type raisedOccurrence struct {
+	*journalv1.Occurrence
+	asks []*volleyv1.Notify
+}
+
+// raise tells of an occurrence, such as "step.late" or "schedule.failed": those receivers that asks name for its
+// kind, and those that want that kind of all jobs.
+func (s *applyContext) raise(o *journalv1.Occurrence, asks []*volleyv1.Notify) {
+	s.raised = append(s.raised, raisedOccurrence{o, asks})
+}

@@ -26,10 +26,13 @@ type Notify struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of a Receiver.
 	To string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
-	// Of "started", "succeeded", "failed", "late" and "stuck".
+	// Of "started", "succeeded", "failed" (which includes "cancelled"), "cancelled",
+	// "ended", "late" and "stuck". Empty: the last three.
 	On []string `protobuf:"bytes,2,rep,name=on,proto3" json:"on,omitempty"`
 	// For each task too.
-	Tasks         bool `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Tasks bool `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// How long the job may wait without progress before it is stuck. 0: 30 minutes.
+	StuckAfterMs  int64 `protobuf:"varint,4,opt,name=stuck_after_ms,json=stuckAfterMs,proto3" json:"stuck_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -85,13 +88,23 @@ func (x *Notify) GetTasks() bool {
 	return false
 }
 
+func (x *Notify) GetStuckAfterMs() int64 {
+	if x != nil {
+		return x.StuckAfterMs
+	}
+	return 0
+}
+
 type Receiver struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Channel *Channel               `protobuf:"bytes,2,opt,name=channel,proto3" json:"channel,omitempty"`
 	// What it is told without a job's asking: the values of Notify.on for all jobs,
 	// and "node", "queue" and "limit".
-	On            []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
+	On []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
+	// In the format "aws" it is told of every change of state of every job and task,
+	// or with `on` of those, if they match this EventBridge pattern. Empty: all do.
+	EventPattern  string `protobuf:"bytes,4,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +158,13 @@ func (x *Receiver) GetOn() []string {
 		return x.On
 	}
 	return nil
+}
+
+func (x *Receiver) GetEventPattern() string {
+	if x != nil {
+		return x.EventPattern
+	}
+	return ""
 }
 
 // Channel says where messages go, and in which form. Secrets are named by the
@@ -696,6 +716,7 @@ func (x *PutReceiverRequest) GetReceiver() *Receiver {
 
 type PutReceiverResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replaced      bool                   `protobuf:"varint,1,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +751,289 @@ func (*PutReceiverResponse) Descriptor() ([]byte, []int) {
 	return file_volley_v1_notify_proto_rawDescGZIP(), []int{10}
 }
 
+func (x *PutReceiverResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+type ListReceiversRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReceiversRequest) Reset() {
+	*x = ListReceiversRequest{}
+	mi := &file_volley_v1_notify_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReceiversRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReceiversRequest) ProtoMessage() {}
+
+func (x *ListReceiversRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_notify_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReceiversRequest.ProtoReflect.Descriptor instead.
+func (*ListReceiversRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{11}
+}
+
+type ListReceiversResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By name.
+	Receivers     []*ReceiverStatus `protobuf:"bytes,1,rep,name=receivers,proto3" json:"receivers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReceiversResponse) Reset() {
+	*x = ListReceiversResponse{}
+	mi := &file_volley_v1_notify_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReceiversResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReceiversResponse) ProtoMessage() {}
+
+func (x *ListReceiversResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_notify_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReceiversResponse.ProtoReflect.Descriptor instead.
+func (*ListReceiversResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListReceiversResponse) GetReceivers() []*ReceiverStatus {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
+type ReceiverStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only operators get more than its name and `on`, and `last_error`.
+	Receiver *Receiver `protobuf:"bytes,1,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	// Events that have not been delivered yet.
+	Waiting uint64 `protobuf:"varint,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Messages that were delivered, and that were given up.
+	Sent   uint64 `protobuf:"varint,3,opt,name=sent,proto3" json:"sent,omitempty"`
+	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
+	// Unix milliseconds; 0: never.
+	LastSentAt int64 `protobuf:"varint,5,opt,name=last_sent_at,json=lastSentAt,proto3" json:"last_sent_at,omitempty"`
+	// Why the last try has failed. Empty: it has not.
+	LastError string `protobuf:"bytes,6,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// Unix milliseconds; 0: no try is put off.
+	NextTryAt int64 `protobuf:"varint,7,opt,name=next_try_at,json=nextTryAt,proto3" json:"next_try_at,omitempty"`
+	// It has answered 410. Its messages wait until it is created again.
+	Gone          bool `protobuf:"varint,8,opt,name=gone,proto3" json:"gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiverStatus) Reset() {
+	*x = ReceiverStatus{}
+	mi := &file_volley_v1_notify_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiverStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiverStatus) ProtoMessage() {}
+
+func (x *ReceiverStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_notify_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiverStatus.ProtoReflect.Descriptor instead.
+func (*ReceiverStatus) Descriptor() ([]byte, []int) {
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ReceiverStatus) GetReceiver() *Receiver {
+	if x != nil {
+		return x.Receiver
+	}
+	return nil
+}
+
+func (x *ReceiverStatus) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *ReceiverStatus) GetSent() uint64 {
+	if x != nil {
+		return x.Sent
+	}
+	return 0
+}
+
+func (x *ReceiverStatus) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *ReceiverStatus) GetLastSentAt() int64 {
+	if x != nil {
+		return x.LastSentAt
+	}
+	return 0
+}
+
+func (x *ReceiverStatus) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
+func (x *ReceiverStatus) GetNextTryAt() int64 {
+	if x != nil {
+		return x.NextTryAt
+	}
+	return 0
+}
+
+func (x *ReceiverStatus) GetGone() bool {
+	if x != nil {
+		return x.Gone
+	}
+	return false
+}
+
+type TestReceiverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestReceiverRequest) Reset() {
+	*x = TestReceiverRequest{}
+	mi := &file_volley_v1_notify_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestReceiverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestReceiverRequest) ProtoMessage() {}
+
+func (x *TestReceiverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_notify_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestReceiverRequest.ProtoReflect.Descriptor instead.
+func (*TestReceiverRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TestReceiverRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type TestReceiverResponse struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	NotificationId string                 `protobuf:"bytes,1,opt,name=notification_id,json=notificationId,proto3" json:"notification_id,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *TestReceiverResponse) Reset() {
+	*x = TestReceiverResponse{}
+	mi := &file_volley_v1_notify_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestReceiverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestReceiverResponse) ProtoMessage() {}
+
+func (x *TestReceiverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_notify_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestReceiverResponse.ProtoReflect.Descriptor instead.
+func (*TestReceiverResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TestReceiverResponse) GetNotificationId() string {
+	if x != nil {
+		return x.NotificationId
+	}
+	return ""
+}
+
 type DeleteReceiverRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -739,7 +1043,7 @@ type DeleteReceiverRequest struct {
 
 func (x *DeleteReceiverRequest) Reset() {
 	*x = DeleteReceiverRequest{}
-	mi := &file_volley_v1_notify_proto_msgTypes[11]
+	mi := &file_volley_v1_notify_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +1055,7 @@ func (x *DeleteReceiverRequest) String() string {
 func (*DeleteReceiverRequest) ProtoMessage() {}
 
 func (x *DeleteReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_notify_proto_msgTypes[11]
+	mi := &file_volley_v1_notify_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +1068,7 @@ func (x *DeleteReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiverRequest.ProtoReflect.Descriptor instead.
 func (*DeleteReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_notify_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteReceiverRequest) GetName() string {
@@ -782,7 +1086,7 @@ type DeleteReceiverResponse struct {
 
 func (x *DeleteReceiverResponse) Reset() {
 	*x = DeleteReceiverResponse{}
-	mi := &file_volley_v1_notify_proto_msgTypes[12]
+	mi := &file_volley_v1_notify_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +1098,7 @@ func (x *DeleteReceiverResponse) String() string {
 func (*DeleteReceiverResponse) ProtoMessage() {}
 
 func (x *DeleteReceiverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_notify_proto_msgTypes[12]
+	mi := &file_volley_v1_notify_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,22 +1111,24 @@ func (x *DeleteReceiverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiverResponse.ProtoReflect.Descriptor instead.
 func (*DeleteReceiverResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_notify_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_notify_proto_rawDescGZIP(), []int{17}
 }
 
 var File_volley_v1_notify_proto protoreflect.FileDescriptor
 
 const file_volley_v1_notify_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/notify.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"P\n" +
+	"\x16volley/v1/notify.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"|\n" +
 	"\x06Notify\x12\x14\n" +
 	"\x02to\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x02to\x12\x14\n" +
 	"\x02on\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\x02on\x12\x1a\n" +
-	"\x05tasks\x18\x03 \x01(\bB\x04\x80\xd3\x18\bR\x05tasks\"n\n" +
+	"\x05tasks\x18\x03 \x01(\bB\x04\x80\xd3\x18\bR\x05tasks\x12*\n" +
+	"\x0estuck_after_ms\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\fstuckAfterMs\"\x99\x01\n" +
 	"\bReceiver\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x122\n" +
 	"\achannel\x18\x02 \x01(\v2\x12.volley.v1.ChannelB\x04\x80\xd3\x18\bR\achannel\x12\x14\n" +
-	"\x02on\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x02on\"\xc5\x02\n" +
+	"\x02on\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x02on\x12)\n" +
+	"\revent_pattern\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\feventPattern\"\xc5\x02\n" +
 	"\aChannel\x12;\n" +
 	"\awebhook\x18\x01 \x01(\v2\x19.volley.v1.WebhookChannelB\x04\x80\xd3\x18\bH\x00R\awebhook\x125\n" +
 	"\x05slack\x18\x02 \x01(\v2\x17.volley.v1.SlackChannelB\x04\x80\xd3\x18\bH\x00R\x05slack\x122\n" +
@@ -857,12 +1163,33 @@ const file_volley_v1_notify_proto_rawDesc = "" +
 	"\x04text\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\x04text\x12\x18\n" +
 	"\x04data\x18\x06 \x01(\tB\x04\x80\xd3\x18\bR\x04data\"E\n" +
 	"\x12PutReceiverRequest\x12/\n" +
-	"\breceiver\x18\x01 \x01(\v2\x13.volley.v1.ReceiverR\breceiver\"\x15\n" +
-	"\x13PutReceiverResponse\"+\n" +
+	"\breceiver\x18\x01 \x01(\v2\x13.volley.v1.ReceiverR\breceiver\"1\n" +
+	"\x13PutReceiverResponse\x12\x1a\n" +
+	"\breplaced\x18\x01 \x01(\bR\breplaced\"\x16\n" +
+	"\x14ListReceiversRequest\"P\n" +
+	"\x15ListReceiversResponse\x127\n" +
+	"\treceivers\x18\x01 \x03(\v2\x19.volley.v1.ReceiverStatusR\treceivers\"\xfc\x01\n" +
+	"\x0eReceiverStatus\x12/\n" +
+	"\breceiver\x18\x01 \x01(\v2\x13.volley.v1.ReceiverR\breceiver\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\x04R\awaiting\x12\x12\n" +
+	"\x04sent\x18\x03 \x01(\x04R\x04sent\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\x04R\x06failed\x12 \n" +
+	"\flast_sent_at\x18\x05 \x01(\x03R\n" +
+	"lastSentAt\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x06 \x01(\tR\tlastError\x12\x1e\n" +
+	"\vnext_try_at\x18\a \x01(\x03R\tnextTryAt\x12\x12\n" +
+	"\x04gone\x18\b \x01(\bR\x04gone\")\n" +
+	"\x13TestReceiverRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"?\n" +
+	"\x14TestReceiverResponse\x12'\n" +
+	"\x0fnotification_id\x18\x01 \x01(\tR\x0enotificationId\"+\n" +
 	"\x15DeleteReceiverRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteReceiverResponse2\xbe\x01\n" +
-	"\rNotifyService\x12Q\n" +
+	"\x16DeleteReceiverResponse2\xe8\x02\n" +
+	"\rNotifyService\x12W\n" +
+	"\rListReceivers\x12\x1f.volley.v1.ListReceiversRequest\x1a .volley.v1.ListReceiversResponse\"\x03\x90\x02\x01\x12O\n" +
+	"\fTestReceiver\x12\x1e.volley.v1.TestReceiverRequest\x1a\x1f.volley.v1.TestReceiverResponse\x12Q\n" +
 	"\vPutReceiver\x12\x1d.volley.v1.PutReceiverRequest\x1a\x1e.volley.v1.PutReceiverResponse\"\x03\x90\x02\x02\x12Z\n" +
 	"\x0eDeleteReceiver\x12 .volley.v1.DeleteReceiverRequest\x1a!.volley.v1.DeleteReceiverResponse\"\x03\x90\x02\x02B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
@@ -878,7 +1205,7 @@ func file_volley_v1_notify_proto_rawDescGZIP() []byte {
 	return file_volley_v1_notify_proto_rawDescData
 }
 
-var file_volley_v1_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_volley_v1_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_volley_v1_notify_proto_goTypes = []any{
 	(*Notify)(nil),                 // 0: volley.v1.Notify
 	(*Receiver)(nil),               // 1: volley.v1.Receiver
@@ -891,8 +1218,13 @@ var file_volley_v1_notify_proto_goTypes = []any{
 	(*Notification)(nil),           // 8: volley.v1.Notification
 	(*PutReceiverRequest)(nil),     // 9: volley.v1.PutReceiverRequest
 	(*PutReceiverResponse)(nil),    // 10: volley.v1.PutReceiverResponse
-	(*DeleteReceiverRequest)(nil),  // 11: volley.v1.DeleteReceiverRequest
-	(*DeleteReceiverResponse)(nil), // 12: volley.v1.DeleteReceiverResponse
+	(*ListReceiversRequest)(nil),   // 11: volley.v1.ListReceiversRequest
+	(*ListReceiversResponse)(nil),  // 12: volley.v1.ListReceiversResponse
+	(*ReceiverStatus)(nil),         // 13: volley.v1.ReceiverStatus
+	(*TestReceiverRequest)(nil),    // 14: volley.v1.TestReceiverRequest
+	(*TestReceiverResponse)(nil),   // 15: volley.v1.TestReceiverResponse
+	(*DeleteReceiverRequest)(nil),  // 16: volley.v1.DeleteReceiverRequest
+	(*DeleteReceiverResponse)(nil), // 17: volley.v1.DeleteReceiverResponse
 }
 var file_volley_v1_notify_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Receiver.channel:type_name -> volley.v1.Channel
@@ -902,15 +1234,21 @@ var file_volley_v1_notify_proto_depIdxs = []int32{
 	6,  // 4: volley.v1.Channel.sns:type_name -> volley.v1.SnsChannel
 	7,  // 5: volley.v1.Channel.command:type_name -> volley.v1.CommandChannel
 	1,  // 6: volley.v1.PutReceiverRequest.receiver:type_name -> volley.v1.Receiver
-	9,  // 7: volley.v1.NotifyService.PutReceiver:input_type -> volley.v1.PutReceiverRequest
-	11, // 8: volley.v1.NotifyService.DeleteReceiver:input_type -> volley.v1.DeleteReceiverRequest
-	10, // 9: volley.v1.NotifyService.PutReceiver:output_type -> volley.v1.PutReceiverResponse
-	12, // 10: volley.v1.NotifyService.DeleteReceiver:output_type -> volley.v1.DeleteReceiverResponse
-	9,  // [9:11] is the sub-list for method output_type
-	7,  // [7:9] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	13, // 7: volley.v1.ListReceiversResponse.receivers:type_name -> volley.v1.ReceiverStatus
+	1,  // 8: volley.v1.ReceiverStatus.receiver:type_name -> volley.v1.Receiver
+	11, // 9: volley.v1.NotifyService.ListReceivers:input_type -> volley.v1.ListReceiversRequest
+	14, // 10: volley.v1.NotifyService.TestReceiver:input_type -> volley.v1.TestReceiverRequest
+	9,  // 11: volley.v1.NotifyService.PutReceiver:input_type -> volley.v1.PutReceiverRequest
+	16, // 12: volley.v1.NotifyService.DeleteReceiver:input_type -> volley.v1.DeleteReceiverRequest
+	12, // 13: volley.v1.NotifyService.ListReceivers:output_type -> volley.v1.ListReceiversResponse
+	15, // 14: volley.v1.NotifyService.TestReceiver:output_type -> volley.v1.TestReceiverResponse
+	10, // 15: volley.v1.NotifyService.PutReceiver:output_type -> volley.v1.PutReceiverResponse
+	17, // 16: volley.v1.NotifyService.DeleteReceiver:output_type -> volley.v1.DeleteReceiverResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_notify_proto_init() }
@@ -932,7 +1270,7 @@ func file_volley_v1_notify_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_notify_proto_rawDesc), len(file_volley_v1_notify_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

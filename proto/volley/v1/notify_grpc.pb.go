@@ -19,6 +19,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
+	NotifyService_ListReceivers_FullMethodName  = "/volley.v1.NotifyService/ListReceivers"
+	NotifyService_TestReceiver_FullMethodName   = "/volley.v1.NotifyService/TestReceiver"
 	NotifyService_PutReceiver_FullMethodName    = "/volley.v1.NotifyService/PutReceiver"
 	NotifyService_DeleteReceiver_FullMethodName = "/volley.v1.NotifyService/DeleteReceiver"
 )
@@ -29,7 +31,12 @@ const (
 //
 // NotifyService keeps the receivers of notifications. Only operators change them.
 type NotifyServiceClient interface {
-	// Creates a receiver, or replaces the one of that name.
+	ListReceivers(ctx context.Context, in *ListReceiversRequest, opts ...grpc.CallOption) (*ListReceiversResponse, error)
+	// Sends a message of the type "test" once, ahead of those that wait.
+	// FAILED_PRECONDITION: it was not delivered.
+	TestReceiver(ctx context.Context, in *TestReceiverRequest, opts ...grpc.CallOption) (*TestReceiverResponse, error)
+	// Creates a receiver, or replaces the one of that name, whose messages it takes
+	// over. A command needs the role admin: it runs with the coordinator's rights.
 	PutReceiver(ctx context.Context, in *PutReceiverRequest, opts ...grpc.CallOption) (*PutReceiverResponse, error)
 	// Drops its messages too.
 	DeleteReceiver(ctx context.Context, in *DeleteReceiverRequest, opts ...grpc.CallOption) (*DeleteReceiverResponse, error)
@@ -41,6 +48,26 @@ type notifyServiceClient struct {
 
 func NewNotifyServiceClient(cc grpc.ClientConnInterface) NotifyServiceClient {
 	return &notifyServiceClient{cc}
+}
+
+func (c *notifyServiceClient) ListReceivers(ctx context.Context, in *ListReceiversRequest, opts ...grpc.CallOption) (*ListReceiversResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListReceiversResponse)
+	err := c.cc.Invoke(ctx, NotifyService_ListReceivers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *notifyServiceClient) TestReceiver(ctx context.Context, in *TestReceiverRequest, opts ...grpc.CallOption) (*TestReceiverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TestReceiverResponse)
+	err := c.cc.Invoke(ctx, NotifyService_TestReceiver_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *notifyServiceClient) PutReceiver(ctx context.Context, in *PutReceiverRequest, opts ...grpc.CallOption) (*PutReceiverResponse, error) {
@@ -69,7 +96,12 @@ func (c *notifyServiceClient) DeleteReceiver(ctx context.Context, in *DeleteRece
 //
 // NotifyService keeps the receivers of notifications. Only operators change them.
 type NotifyServiceServer interface {
-	// Creates a receiver, or replaces the one of that name.
+	ListReceivers(context.Context, *ListReceiversRequest) (*ListReceiversResponse, error)
+	// Sends a message of the type "test" once, ahead of those that wait.
+	// FAILED_PRECONDITION: it was not delivered.
+	TestReceiver(context.Context, *TestReceiverRequest) (*TestReceiverResponse, error)
+	// Creates a receiver, or replaces the one of that name, whose messages it takes
+	// over. A command needs the role admin: it runs with the coordinator's rights.
 	PutReceiver(context.Context, *PutReceiverRequest) (*PutReceiverResponse, error)
 	// Drops its messages too.
 	DeleteReceiver(context.Context, *DeleteReceiverRequest) (*DeleteReceiverResponse, error)
@@ -83,6 +115,12 @@ type NotifyServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedNotifyServiceServer struct{}
 
+func (UnimplementedNotifyServiceServer) ListReceivers(context.Context, *ListReceiversRequest) (*ListReceiversResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListReceivers not implemented")
+}
+func (UnimplementedNotifyServiceServer) TestReceiver(context.Context, *TestReceiverRequest) (*TestReceiverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TestReceiver not implemented")
+}
 func (UnimplementedNotifyServiceServer) PutReceiver(context.Context, *PutReceiverRequest) (*PutReceiverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutReceiver not implemented")
 }
@@ -108,6 +146,42 @@ func RegisterNotifyServiceServer(s grpc.ServiceRegistrar, srv NotifyServiceServe
 		t.testEmbeddedByValue()
 	}
 	s.RegisterService(&NotifyService_ServiceDesc, srv)
+}
+
+func _NotifyService_ListReceivers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListReceiversRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NotifyServiceServer).ListReceivers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NotifyService_ListReceivers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NotifyServiceServer).ListReceivers(ctx, req.(*ListReceiversRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NotifyService_TestReceiver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TestReceiverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NotifyServiceServer).TestReceiver(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NotifyService_TestReceiver_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NotifyServiceServer).TestReceiver(ctx, req.(*TestReceiverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _NotifyService_PutReceiver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -153,6 +227,14 @@ var NotifyService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "volley.v1.NotifyService",
 	HandlerType: (*NotifyServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ListReceivers",
+			Handler:    _NotifyService_ListReceivers_Handler,
+		},
+		{
+			MethodName: "TestReceiver",
+			Handler:    _NotifyService_TestReceiver_Handler,
+		},
 		{
 			MethodName: "PutReceiver",
 			Handler:    _NotifyService_PutReceiver_Handler,

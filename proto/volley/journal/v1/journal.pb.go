@@ -110,6 +110,7 @@ type Entry struct {
 	//	*Entry_GangRelease
 	//	*Entry_Preempt
 	//	*Entry_StopEarly
+	//	*Entry_OutboxChange
 	//	*Entry_QueuePut
 	//	*Entry_QueueDelete
 	//	*Entry_LimitPut
@@ -380,6 +381,15 @@ func (x *Entry) GetStopEarly() *StopEarly {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_StopEarly); ok {
 			return x.StopEarly
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetOutboxChange() *OutboxChange {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_OutboxChange); ok {
+			return x.OutboxChange
 		}
 	}
 	return nil
@@ -729,6 +739,10 @@ type Entry_StopEarly struct {
 	StopEarly *StopEarly `protobuf:"bytes,130,opt,name=stop_early,json=stopEarly,proto3,oneof"`
 }
 
+type Entry_OutboxChange struct {
+	OutboxChange *OutboxChange `protobuf:"bytes,240,opt,name=outbox_change,json=outboxChange,proto3,oneof"`
+}
+
 type Entry_QueuePut struct {
 	QueuePut *QueuePut `protobuf:"bytes,30,opt,name=queue_put,json=queuePut,proto3,oneof"`
 }
@@ -891,6 +905,8 @@ func (*Entry_GangRelease) isEntry_Op() {}
 func (*Entry_Preempt) isEntry_Op() {}
 
 func (*Entry_StopEarly) isEntry_Op() {}
+
+func (*Entry_OutboxChange) isEntry_Op() {}
 
 func (*Entry_QueuePut) isEntry_Op() {}
 
@@ -3492,6 +3508,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Limit
 	//	*SnapshotFrame_SpotPool
 	//	*SnapshotFrame_HeldRows
+	//	*SnapshotFrame_Outbox
 	//	*SnapshotFrame_Access
 	//	*SnapshotFrame_Image
 	//	*SnapshotFrame_Share
@@ -3634,6 +3651,15 @@ func (x *SnapshotFrame) GetHeldRows() []byte {
 	if x != nil {
 		if x, ok := x.Frame.(*SnapshotFrame_HeldRows); ok {
 			return x.HeldRows
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetOutbox() *Outbox {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Outbox); ok {
+			return x.Outbox
 		}
 	}
 	return nil
@@ -3821,6 +3847,10 @@ type SnapshotFrame_HeldRows struct {
 	HeldRows []byte `protobuf:"bytes,13,opt,name=held_rows,json=heldRows,proto3,oneof"`
 }
 
+type SnapshotFrame_Outbox struct {
+	Outbox *Outbox `protobuf:"bytes,240,opt,name=outbox,proto3,oneof"`
+}
+
 type SnapshotFrame_Access struct {
 	Access *SnapshotAccess `protobuf:"bytes,40,opt,name=access,proto3,oneof"`
 }
@@ -3906,6 +3936,8 @@ func (*SnapshotFrame_Limit) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_SpotPool) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_HeldRows) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Outbox) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Access) isSnapshotFrame_Frame() {}
 
@@ -6103,10 +6135,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x91\x19\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xe0\x19\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6138,7 +6170,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fgang_release\x18\x1b \x01(\v2\x1e.volley.journal.v1.GangReleaseH\x00R\vgangRelease\x126\n" +
 	"\apreempt\x18\x1c \x01(\v2\x1a.volley.journal.v1.PreemptH\x00R\apreempt\x12D\n" +
 	"\n" +
-	"stop_early\x18\x82\x01 \x01(\v2\x1c.volley.journal.v1.StopEarlyB\x04\x80\xd3\x18\bH\x00R\tstopEarly\x12:\n" +
+	"stop_early\x18\x82\x01 \x01(\v2\x1c.volley.journal.v1.StopEarlyB\x04\x80\xd3\x18\bH\x00R\tstopEarly\x12M\n" +
+	"\routbox_change\x18\xf0\x01 \x01(\v2\x1f.volley.journal.v1.OutboxChangeB\x04\x80\xd3\x18\bH\x00R\foutboxChange\x12:\n" +
 	"\tqueue_put\x18\x1e \x01(\v2\x1b.volley.journal.v1.QueuePutH\x00R\bqueuePut\x12C\n" +
 	"\fqueue_delete\x18\x1f \x01(\v2\x1e.volley.journal.v1.QueueDeleteH\x00R\vqueueDelete\x12:\n" +
 	"\tlimit_put\x18  \x01(\v2\x1b.volley.journal.v1.LimitPutH\x00R\blimitPut\x12C\n" +
@@ -6367,7 +6400,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xe0\v\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\x9c\f\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -6378,7 +6411,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05queue\x18\a \x01(\v2 .volley.journal.v1.SnapshotQueueH\x00R\x05queue\x128\n" +
 	"\x05limit\x18\b \x01(\v2 .volley.journal.v1.SnapshotLimitH\x00R\x05limit\x12B\n" +
 	"\tspot_pool\x18\f \x01(\v2#.volley.journal.v1.SnapshotSpotPoolH\x00R\bspotPool\x12#\n" +
-	"\theld_rows\x18\r \x01(\fB\x04\x80\xd3\x18\aH\x00R\bheldRows\x12;\n" +
+	"\theld_rows\x18\r \x01(\fB\x04\x80\xd3\x18\aH\x00R\bheldRows\x12:\n" +
+	"\x06outbox\x18\xf0\x01 \x01(\v2\x19.volley.journal.v1.OutboxB\x04\x80\xd3\x18\bH\x00R\x06outbox\x12;\n" +
 	"\x06access\x18( \x01(\v2!.volley.journal.v1.SnapshotAccessH\x00R\x06access\x12.\n" +
 	"\x05image\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\x05image\x12.\n" +
 	"\x05share\x18* \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\x05share\x12A\n" +
@@ -6693,38 +6727,40 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotEnd)(nil),           // 56: volley.journal.v1.SnapshotEnd
 	(*ImageDelete)(nil),           // 57: volley.journal.v1.ImageDelete
 	(*StopEarly)(nil),             // 58: volley.journal.v1.StopEarly
-	(*Access)(nil),                // 59: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 60: volley.v1.Image
-	(*v1.Share)(nil),              // 61: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 62: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 63: volley.v1.Quota
-	(*v1.Subject)(nil),            // 64: volley.v1.Subject
-	(*KeepRoom)(nil),              // 65: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 66: volley.v1.Definition
-	(*v1.Pool)(nil),               // 67: volley.v1.Pool
-	(*v1.ChangeTagsRequest)(nil),  // 68: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 69: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 70: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 71: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 72: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 73: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),       // 74: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 75: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 76: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 77: volley.v1.Hello
-	(*v1.Report)(nil),             // 78: volley.v1.Report
-	(*v1.Machine)(nil),            // 79: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 80: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 81: volley.v1.Queue
-	(*v1.Limit)(nil),              // 82: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 83: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 84: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),        // 85: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 86: volley.journal.v1.SnapshotPreemptions
-	(*SnapshotAddedRecords)(nil),  // 87: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 88: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 89: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 90: volley.journal.v1.SnapshotTaskMetrics
+	(*OutboxChange)(nil),          // 59: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 60: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 61: volley.v1.Image
+	(*v1.Share)(nil),              // 62: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 63: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 64: volley.v1.Quota
+	(*v1.Subject)(nil),            // 65: volley.v1.Subject
+	(*KeepRoom)(nil),              // 66: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 67: volley.v1.Definition
+	(*v1.Pool)(nil),               // 68: volley.v1.Pool
+	(*v1.ChangeTagsRequest)(nil),  // 69: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 70: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 71: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 72: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 73: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 74: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),       // 75: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 76: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 77: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 78: volley.v1.Hello
+	(*v1.Report)(nil),             // 79: volley.v1.Report
+	(*v1.Machine)(nil),            // 80: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 81: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 82: volley.v1.Queue
+	(*v1.Limit)(nil),              // 83: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 84: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 85: volley.v1.LeaseUse
+	(*Outbox)(nil),                // 86: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 87: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 88: volley.journal.v1.SnapshotPreemptions
+	(*SnapshotAddedRecords)(nil),  // 89: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 90: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 91: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 92: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6750,96 +6786,98 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	25,  // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	26,  // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
 	58,  // 22: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	27,  // 23: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28,  // 24: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29,  // 25: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30,  // 26: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31,  // 27: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	35,  // 28: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	15,  // 29: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 30: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 31: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	59,  // 32: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	60,  // 33: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	57,  // 34: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	61,  // 35: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	62,  // 36: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	63,  // 37: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	64,  // 38: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	65,  // 39: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	66,  // 40: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	67,  // 41: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	68,  // 42: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	69,  // 43: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	70,  // 44: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	71,  // 45: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	71,  // 46: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	72,  // 47: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	73,  // 48: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 49: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 50: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	74,  // 51: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	75,  // 52: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	76,  // 53: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	77,  // 54: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	78,  // 55: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	79,  // 56: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	80,  // 57: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 58: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	81,  // 59: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	82,  // 60: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 61: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 62: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	83,  // 63: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 64: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	84,  // 65: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 66: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 67: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 68: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 69: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 70: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 71: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 72: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 73: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 74: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	85,  // 75: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	60,  // 76: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	61,  // 77: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	62,  // 78: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	63,  // 79: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 80: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	86,  // 81: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	66,  // 82: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	67,  // 83: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	68,  // 84: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	69,  // 85: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	70,  // 86: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	71,  // 87: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	87,  // 88: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	77,  // 89: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 90: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 91: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	88,  // 92: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	81,  // 93: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	82,  // 94: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 95: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 96: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	73,  // 97: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 98: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 99: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	51,  // 100: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 101: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 102: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	89,  // 103: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 104: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	90,  // 105: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	55,  // 106: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 107: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	108, // [108:108] is the sub-list for method output_type
-	108, // [108:108] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	59,  // 23: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	27,  // 24: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28,  // 25: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29,  // 26: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30,  // 27: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31,  // 28: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	35,  // 29: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	15,  // 30: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 31: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 32: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	60,  // 33: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	61,  // 34: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	57,  // 35: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	62,  // 36: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	63,  // 37: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	64,  // 38: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	65,  // 39: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	66,  // 40: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	67,  // 41: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	68,  // 42: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	69,  // 43: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	70,  // 44: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	71,  // 45: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	72,  // 46: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	72,  // 47: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	73,  // 48: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	74,  // 49: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 50: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 51: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	75,  // 52: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	76,  // 53: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	77,  // 54: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	78,  // 55: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	79,  // 56: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	80,  // 57: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	81,  // 58: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 59: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	82,  // 60: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	83,  // 61: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 62: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 63: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	84,  // 64: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 65: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	85,  // 66: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 67: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 68: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 69: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 70: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 71: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 72: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 73: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 74: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 75: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	86,  // 76: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	87,  // 77: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	61,  // 78: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	62,  // 79: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	63,  // 80: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	64,  // 81: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 82: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	88,  // 83: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	67,  // 84: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	68,  // 85: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	69,  // 86: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	70,  // 87: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	71,  // 88: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	72,  // 89: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	89,  // 90: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	78,  // 91: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 92: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 93: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	90,  // 94: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	82,  // 95: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	83,  // 96: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 97: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 98: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	74,  // 99: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 100: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 101: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	51,  // 102: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 103: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 104: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	91,  // 105: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 106: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	92,  // 107: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	55,  // 108: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 109: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6850,6 +6888,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_access_proto_init()
 	file_volley_journal_v1_grow_proto_init()
 	file_volley_journal_v1_metric_proto_init()
+	file_volley_journal_v1_notify_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
@@ -6874,6 +6913,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_GangRelease)(nil),
 		(*Entry_Preempt)(nil),
 		(*Entry_StopEarly)(nil),
+		(*Entry_OutboxChange)(nil),
 		(*Entry_QueuePut)(nil),
 		(*Entry_QueueDelete)(nil),
 		(*Entry_LimitPut)(nil),
@@ -6918,6 +6958,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Limit)(nil),
 		(*SnapshotFrame_SpotPool)(nil),
 		(*SnapshotFrame_HeldRows)(nil),
+		(*SnapshotFrame_Outbox)(nil),
 		(*SnapshotFrame_Access)(nil),
 		(*SnapshotFrame_Image)(nil),
 		(*SnapshotFrame_Share)(nil),
