@@ -102,9 +102,9 @@ type Receiver struct {
 	// What it is told without a job's asking: the values of Notify.on for all jobs,
 	// and "node", "queue" and "limit".
 	On []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
-	// In the format "aws" it is told of every change of state of every job and task,
-	// or with `on` of those, if they match this EventBridge pattern. Empty: all do.
-	EventPattern  string `protobuf:"bytes,4,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
+	// Chooses the changes of state that it is told of. Without this and `on`, a
+	// receiver in the format "aws" is told of all, those of tasks too.
+	Aws           *AwsRule `protobuf:"bytes,260,opt,name=aws,proto3" json:"aws,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,11 +160,11 @@ func (x *Receiver) GetOn() []string {
 	return nil
 }
 
-func (x *Receiver) GetEventPattern() string {
+func (x *Receiver) GetAws() *AwsRule {
 	if x != nil {
-		return x.EventPattern
+		return x.Aws
 	}
-	return ""
+	return nil
 }
 
 // Channel says where messages go, and in which form. Secrets are named by the
@@ -1118,17 +1118,17 @@ var File_volley_v1_notify_proto protoreflect.FileDescriptor
 
 const file_volley_v1_notify_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/notify.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"|\n" +
+	"\x16volley/v1/notify.proto\x12\tvolley.v1\x1a\x18volley/v1/aws_rule.proto\x1a\x16volley/v1/format.proto\"|\n" +
 	"\x06Notify\x12\x14\n" +
 	"\x02to\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x02to\x12\x14\n" +
 	"\x02on\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\x02on\x12\x1a\n" +
 	"\x05tasks\x18\x03 \x01(\bB\x04\x80\xd3\x18\bR\x05tasks\x12*\n" +
-	"\x0estuck_after_ms\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\fstuckAfterMs\"\x99\x01\n" +
+	"\x0estuck_after_ms\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\fstuckAfterMs\"\x9b\x01\n" +
 	"\bReceiver\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x122\n" +
 	"\achannel\x18\x02 \x01(\v2\x12.volley.v1.ChannelB\x04\x80\xd3\x18\bR\achannel\x12\x14\n" +
-	"\x02on\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x02on\x12)\n" +
-	"\revent_pattern\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\feventPattern\"\xc5\x02\n" +
+	"\x02on\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x02on\x12+\n" +
+	"\x03aws\x18\x84\x02 \x01(\v2\x12.volley.v1.AwsRuleB\x04\x80\xd3\x18\bR\x03aws\"\xc5\x02\n" +
 	"\aChannel\x12;\n" +
 	"\awebhook\x18\x01 \x01(\v2\x19.volley.v1.WebhookChannelB\x04\x80\xd3\x18\bH\x00R\awebhook\x125\n" +
 	"\x05slack\x18\x02 \x01(\v2\x17.volley.v1.SlackChannelB\x04\x80\xd3\x18\bH\x00R\x05slack\x122\n" +
@@ -1225,30 +1225,32 @@ var file_volley_v1_notify_proto_goTypes = []any{
 	(*TestReceiverResponse)(nil),   // 15: volley.v1.TestReceiverResponse
 	(*DeleteReceiverRequest)(nil),  // 16: volley.v1.DeleteReceiverRequest
 	(*DeleteReceiverResponse)(nil), // 17: volley.v1.DeleteReceiverResponse
+	(*AwsRule)(nil),                // 18: volley.v1.AwsRule
 }
 var file_volley_v1_notify_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Receiver.channel:type_name -> volley.v1.Channel
-	3,  // 1: volley.v1.Channel.webhook:type_name -> volley.v1.WebhookChannel
-	4,  // 2: volley.v1.Channel.slack:type_name -> volley.v1.SlackChannel
-	5,  // 3: volley.v1.Channel.mail:type_name -> volley.v1.MailChannel
-	6,  // 4: volley.v1.Channel.sns:type_name -> volley.v1.SnsChannel
-	7,  // 5: volley.v1.Channel.command:type_name -> volley.v1.CommandChannel
-	1,  // 6: volley.v1.PutReceiverRequest.receiver:type_name -> volley.v1.Receiver
-	13, // 7: volley.v1.ListReceiversResponse.receivers:type_name -> volley.v1.ReceiverStatus
-	1,  // 8: volley.v1.ReceiverStatus.receiver:type_name -> volley.v1.Receiver
-	11, // 9: volley.v1.NotifyService.ListReceivers:input_type -> volley.v1.ListReceiversRequest
-	14, // 10: volley.v1.NotifyService.TestReceiver:input_type -> volley.v1.TestReceiverRequest
-	9,  // 11: volley.v1.NotifyService.PutReceiver:input_type -> volley.v1.PutReceiverRequest
-	16, // 12: volley.v1.NotifyService.DeleteReceiver:input_type -> volley.v1.DeleteReceiverRequest
-	12, // 13: volley.v1.NotifyService.ListReceivers:output_type -> volley.v1.ListReceiversResponse
-	15, // 14: volley.v1.NotifyService.TestReceiver:output_type -> volley.v1.TestReceiverResponse
-	10, // 15: volley.v1.NotifyService.PutReceiver:output_type -> volley.v1.PutReceiverResponse
-	17, // 16: volley.v1.NotifyService.DeleteReceiver:output_type -> volley.v1.DeleteReceiverResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	18, // 1: volley.v1.Receiver.aws:type_name -> volley.v1.AwsRule
+	3,  // 2: volley.v1.Channel.webhook:type_name -> volley.v1.WebhookChannel
+	4,  // 3: volley.v1.Channel.slack:type_name -> volley.v1.SlackChannel
+	5,  // 4: volley.v1.Channel.mail:type_name -> volley.v1.MailChannel
+	6,  // 5: volley.v1.Channel.sns:type_name -> volley.v1.SnsChannel
+	7,  // 6: volley.v1.Channel.command:type_name -> volley.v1.CommandChannel
+	1,  // 7: volley.v1.PutReceiverRequest.receiver:type_name -> volley.v1.Receiver
+	13, // 8: volley.v1.ListReceiversResponse.receivers:type_name -> volley.v1.ReceiverStatus
+	1,  // 9: volley.v1.ReceiverStatus.receiver:type_name -> volley.v1.Receiver
+	11, // 10: volley.v1.NotifyService.ListReceivers:input_type -> volley.v1.ListReceiversRequest
+	14, // 11: volley.v1.NotifyService.TestReceiver:input_type -> volley.v1.TestReceiverRequest
+	9,  // 12: volley.v1.NotifyService.PutReceiver:input_type -> volley.v1.PutReceiverRequest
+	16, // 13: volley.v1.NotifyService.DeleteReceiver:input_type -> volley.v1.DeleteReceiverRequest
+	12, // 14: volley.v1.NotifyService.ListReceivers:output_type -> volley.v1.ListReceiversResponse
+	15, // 15: volley.v1.NotifyService.TestReceiver:output_type -> volley.v1.TestReceiverResponse
+	10, // 16: volley.v1.NotifyService.PutReceiver:output_type -> volley.v1.PutReceiverResponse
+	17, // 17: volley.v1.NotifyService.DeleteReceiver:output_type -> volley.v1.DeleteReceiverResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_notify_proto_init() }
@@ -1256,6 +1258,7 @@ func file_volley_v1_notify_proto_init() {
 	if File_volley_v1_notify_proto != nil {
 		return
 	}
+	file_volley_v1_aws_rule_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_notify_proto_msgTypes[2].OneofWrappers = []any{
 		(*Channel_Webhook)(nil),
