@@ -362,7 +362,9 @@ type Firing struct {
 	// The nominal time, in Unix milliseconds.
 	Time int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
 	// The business day that it belongs to, YYYY-MM-DD.
-	Day           string `protobuf:"bytes,3,opt,name=day,proto3" json:"day,omitempty"`
+	Day string `protobuf:"bytes,3,opt,name=day,proto3" json:"day,omitempty"`
+	// As in ScheduleStatus.
+	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -418,6 +420,13 @@ func (x *Firing) GetDay() string {
 	return ""
 }
 
+func (x *Firing) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 var File_volley_v1_calendar_proto protoreflect.FileDescriptor
 
 const file_volley_v1_calendar_proto_rawDesc = "" +
@@ -449,11 +458,12 @@ const file_volley_v1_calendar_proto_rawDesc = "" +
 	"\bholidays\x18\x02 \x03(\v2\x12.volley.v1.HolidayB\x04\x80\xd3\x18\bR\bholidays\";\n" +
 	"\aHoliday\x12\x16\n" +
 	"\x03day\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x03day\x12\x18\n" +
-	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04name\"\\\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04name\"v\n" +
 	"\x06Firing\x12 \n" +
 	"\bschedule\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bschedule\x12\x18\n" +
 	"\x04time\x18\x02 \x01(\x03B\x04\x80\xd3\x18\bR\x04time\x12\x16\n" +
-	"\x03day\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x03dayB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x03day\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x03day\x12\x18\n" +
+	"\x04user\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\x04userB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_calendar_proto_rawDescOnce sync.Once

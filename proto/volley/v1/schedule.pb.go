@@ -21,6 +21,116 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type RunCause int32
+
+const (
+	// The timetable.
+	RunCause_RUN_CAUSE_UNSPECIFIED RunCause = 0
+	RunCause_RUN_CAUSE_MANUAL      RunCause = 1
+	RunCause_RUN_CAUSE_BACKFILL    RunCause = 2
+)
+
+// Enum value maps for RunCause.
+var (
+	RunCause_name = map[int32]string{
+		0: "RUN_CAUSE_UNSPECIFIED",
+		1: "RUN_CAUSE_MANUAL",
+		2: "RUN_CAUSE_BACKFILL",
+	}
+	RunCause_value = map[string]int32{
+		"RUN_CAUSE_UNSPECIFIED": 0,
+		"RUN_CAUSE_MANUAL":      1,
+		"RUN_CAUSE_BACKFILL":    2,
+	}
+)
+
+func (x RunCause) Enum() *RunCause {
+	p := new(RunCause)
+	*p = x
+	return p
+}
+
+func (x RunCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RunCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_schedule_proto_enumTypes[0].Descriptor()
+}
+
+func (RunCause) Type() protoreflect.EnumType {
+	return &file_volley_v1_schedule_proto_enumTypes[0]
+}
+
+func (x RunCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RunCause.Descriptor instead.
+func (RunCause) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{0}
+}
+
+type RunOutcome int32
+
+const (
+	RunOutcome_RUN_OUTCOME_UNSPECIFIED RunOutcome = 0
+	RunOutcome_RUN_OUTCOME_SUBMITTED   RunOutcome = 1
+	RunOutcome_RUN_OUTCOME_QUEUED      RunOutcome = 2
+	// By Overlap, or dropped while it was queued.
+	RunOutcome_RUN_OUTCOME_SKIPPED RunOutcome = 3
+	RunOutcome_RUN_OUTCOME_MISSED  RunOutcome = 4
+	// Its job was not accepted.
+	RunOutcome_RUN_OUTCOME_REFUSED RunOutcome = 5
+)
+
+// Enum value maps for RunOutcome.
+var (
+	RunOutcome_name = map[int32]string{
+		0: "RUN_OUTCOME_UNSPECIFIED",
+		1: "RUN_OUTCOME_SUBMITTED",
+		2: "RUN_OUTCOME_QUEUED",
+		3: "RUN_OUTCOME_SKIPPED",
+		4: "RUN_OUTCOME_MISSED",
+		5: "RUN_OUTCOME_REFUSED",
+	}
+	RunOutcome_value = map[string]int32{
+		"RUN_OUTCOME_UNSPECIFIED": 0,
+		"RUN_OUTCOME_SUBMITTED":   1,
+		"RUN_OUTCOME_QUEUED":      2,
+		"RUN_OUTCOME_SKIPPED":     3,
+		"RUN_OUTCOME_MISSED":      4,
+		"RUN_OUTCOME_REFUSED":     5,
+	}
+)
+
+func (x RunOutcome) Enum() *RunOutcome {
+	p := new(RunOutcome)
+	*p = x
+	return p
+}
+
+func (x RunOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RunOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_schedule_proto_enumTypes[1].Descriptor()
+}
+
+func (RunOutcome) Type() protoreflect.EnumType {
+	return &file_volley_v1_schedule_proto_enumTypes[1]
+}
+
+func (x RunOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RunOutcome.Descriptor instead.
+func (RunOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{1}
+}
+
 // Overlap says what a firing does while an earlier run has not ended.
 type Overlap int32
 
@@ -59,11 +169,11 @@ func (x Overlap) String() string {
 }
 
 func (Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_schedule_proto_enumTypes[0].Descriptor()
+	return file_volley_v1_schedule_proto_enumTypes[2].Descriptor()
 }
 
 func (Overlap) Type() protoreflect.EnumType {
-	return &file_volley_v1_schedule_proto_enumTypes[0]
+	return &file_volley_v1_schedule_proto_enumTypes[2]
 }
 
 func (x Overlap) Number() protoreflect.EnumNumber {
@@ -72,7 +182,7 @@ func (x Overlap) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Overlap.Descriptor instead.
 func (Overlap) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{0}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{2}
 }
 
 // Missed says which of the times fire that have passed without a coordinator.
@@ -110,11 +220,11 @@ func (x Missed) String() string {
 }
 
 func (Missed) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_schedule_proto_enumTypes[1].Descriptor()
+	return file_volley_v1_schedule_proto_enumTypes[3].Descriptor()
 }
 
 func (Missed) Type() protoreflect.EnumType {
-	return &file_volley_v1_schedule_proto_enumTypes[1]
+	return &file_volley_v1_schedule_proto_enumTypes[3]
 }
 
 func (x Missed) Number() protoreflect.EnumNumber {
@@ -123,7 +233,7 @@ func (x Missed) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Missed.Descriptor instead.
 func (Missed) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{3}
 }
 
 type Schedule struct {
@@ -139,7 +249,9 @@ type Schedule struct {
 	Spec   *JobSpec `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
 	Paused bool     `protobuf:"varint,7,opt,name=paused,proto3" json:"paused,omitempty"`
 	// A map runs only the records that earlier runs have not done.
-	ReuseRecords  bool `protobuf:"varint,8,opt,name=reuse_records,json=reuseRecords,proto3" json:"reuse_records,omitempty"`
+	ReuseRecords bool `protobuf:"varint,8,opt,name=reuse_records,json=reuseRecords,proto3" json:"reuse_records,omitempty"`
+	// In place of `spec`. Such a schedule has no user, and is for operators.
+	Aws           *AwsRule `protobuf:"bytes,260,opt,name=aws,proto3" json:"aws,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,16 +342,281 @@ func (x *Schedule) GetReuseRecords() bool {
 	return false
 }
 
+func (x *Schedule) GetAws() *AwsRule {
+	if x != nil {
+		return x.Aws
+	}
+	return nil
+}
+
+// ScheduleStatus is a schedule and what it has done. Times are Unix milliseconds.
+type ScheduleStatus struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Whose it is. Empty: of no user.
+	User      string     `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Submitter *Submitter `protobuf:"bytes,3,opt,name=submitter,proto3" json:"submitter,omitempty"`
+	// Grows with every change, runs included.
+	Revision  int64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
+	CreatedAt int64 `protobuf:"varint,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	// No time of the timetable up to this one fires any more.
+	LastTime int64 `protobuf:"varint,6,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// The last runs, oldest first.
+	History []*ScheduleRun `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
+	// The runs that wait for earlier ones to end, in order.
+	Queued []*ScheduleRun `protobuf:"bytes,8,rep,name=queued,proto3" json:"queued,omitempty"`
+	// The runs whose jobs had not ended at the last change.
+	Active []*ScheduleRun `protobuf:"bytes,9,rep,name=active,proto3" json:"active,omitempty"`
+	// Why the next time is not known, as when a calendar has run out.
+	TimetableError string `protobuf:"bytes,10,opt,name=timetable_error,json=timetableError,proto3" json:"timetable_error,omitempty"`
+	// In responses only. 0: it is paused, or has no further time.
+	NextTime int64 `protobuf:"varint,11,opt,name=next_time,json=nextTime,proto3" json:"next_time,omitempty"`
+	// In responses only: the length of `queued`.
+	QueuedCount uint32 `protobuf:"varint,12,opt,name=queued_count,json=queuedCount,proto3" json:"queued_count,omitempty"`
+	// In responses only: the caller sees just what is public of a job.
+	Hidden        bool `protobuf:"varint,13,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleStatus) Reset() {
+	*x = ScheduleStatus{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleStatus) ProtoMessage() {}
+
+func (x *ScheduleStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleStatus.ProtoReflect.Descriptor instead.
+func (*ScheduleStatus) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ScheduleStatus) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *ScheduleStatus) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ScheduleStatus) GetSubmitter() *Submitter {
+	if x != nil {
+		return x.Submitter
+	}
+	return nil
+}
+
+func (x *ScheduleStatus) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ScheduleStatus) GetCreatedAt() int64 {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return 0
+}
+
+func (x *ScheduleStatus) GetLastTime() int64 {
+	if x != nil {
+		return x.LastTime
+	}
+	return 0
+}
+
+func (x *ScheduleStatus) GetHistory() []*ScheduleRun {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *ScheduleStatus) GetQueued() []*ScheduleRun {
+	if x != nil {
+		return x.Queued
+	}
+	return nil
+}
+
+func (x *ScheduleStatus) GetActive() []*ScheduleRun {
+	if x != nil {
+		return x.Active
+	}
+	return nil
+}
+
+func (x *ScheduleStatus) GetTimetableError() string {
+	if x != nil {
+		return x.TimetableError
+	}
+	return ""
+}
+
+func (x *ScheduleStatus) GetNextTime() int64 {
+	if x != nil {
+		return x.NextTime
+	}
+	return 0
+}
+
+func (x *ScheduleStatus) GetQueuedCount() uint32 {
+	if x != nil {
+		return x.QueuedCount
+	}
+	return 0
+}
+
+func (x *ScheduleStatus) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
+// ScheduleRun is what has become of a nominal time.
+type ScheduleRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Firing.
+	Time    int64      `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Day     string     `protobuf:"bytes,2,opt,name=day,proto3" json:"day,omitempty"`
+	Cause   RunCause   `protobuf:"varint,3,opt,name=cause,proto3,enum=volley.v1.RunCause" json:"cause,omitempty"`
+	Outcome RunOutcome `protobuf:"varint,4,opt,name=outcome,proto3,enum=volley.v1.RunOutcome" json:"outcome,omitempty"`
+	// Why it has no job.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// How many runs right before it had the same outcome and reason, and are not listed.
+	Repeats uint64 `protobuf:"varint,6,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Job     uint64 `protobuf:"varint,7,opt,name=job,proto3" json:"job,omitempty"`
+	// In responses only. Unset: the job has been forgotten.
+	JobState      JobState `protobuf:"varint,8,opt,name=job_state,json=jobState,proto3,enum=volley.v1.JobState" json:"job_state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleRun) Reset() {
+	*x = ScheduleRun{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleRun) ProtoMessage() {}
+
+func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
+func (*ScheduleRun) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ScheduleRun) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *ScheduleRun) GetCause() RunCause {
+	if x != nil {
+		return x.Cause
+	}
+	return RunCause_RUN_CAUSE_UNSPECIFIED
+}
+
+func (x *ScheduleRun) GetOutcome() RunOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return RunOutcome_RUN_OUTCOME_UNSPECIFIED
+}
+
+func (x *ScheduleRun) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ScheduleRun) GetRepeats() uint64 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetJobState() JobState {
+	if x != nil {
+		return x.JobState
+	}
+	return JobState_JOB_STATE_UNSPECIFIED
+}
+
 type PutScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// A paused schedule stays paused when it is replaced.
+	KeepPaused    bool `protobuf:"varint,2,opt,name=keep_paused,json=keepPaused,proto3" json:"keep_paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutScheduleRequest) Reset() {
 	*x = PutScheduleRequest{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[1]
+	mi := &file_volley_v1_schedule_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -251,7 +628,7 @@ func (x *PutScheduleRequest) String() string {
 func (*PutScheduleRequest) ProtoMessage() {}
 
 func (x *PutScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[1]
+	mi := &file_volley_v1_schedule_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -264,7 +641,7 @@ func (x *PutScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutScheduleRequest.ProtoReflect.Descriptor instead.
 func (*PutScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutScheduleRequest) GetSchedule() *Schedule {
@@ -274,16 +651,24 @@ func (x *PutScheduleRequest) GetSchedule() *Schedule {
 	return nil
 }
 
+func (x *PutScheduleRequest) GetKeepPaused() bool {
+	if x != nil {
+		return x.KeepPaused
+	}
+	return false
+}
+
 type PutScheduleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Status        *ScheduleStatus        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	Replaced      bool                   `protobuf:"varint,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutScheduleResponse) Reset() {
 	*x = PutScheduleResponse{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[2]
+	mi := &file_volley_v1_schedule_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +680,7 @@ func (x *PutScheduleResponse) String() string {
 func (*PutScheduleResponse) ProtoMessage() {}
 
 func (x *PutScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[2]
+	mi := &file_volley_v1_schedule_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,14 +693,21 @@ func (x *PutScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutScheduleResponse.ProtoReflect.Descriptor instead.
 func (*PutScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *PutScheduleResponse) GetSchedule() *Schedule {
+func (x *PutScheduleResponse) GetStatus() *ScheduleStatus {
 	if x != nil {
-		return x.Schedule
+		return x.Status
 	}
 	return nil
+}
+
+func (x *PutScheduleResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
 }
 
 type GetScheduleRequest struct {
@@ -327,7 +719,7 @@ type GetScheduleRequest struct {
 
 func (x *GetScheduleRequest) Reset() {
 	*x = GetScheduleRequest{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[3]
+	mi := &file_volley_v1_schedule_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +731,7 @@ func (x *GetScheduleRequest) String() string {
 func (*GetScheduleRequest) ProtoMessage() {}
 
 func (x *GetScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[3]
+	mi := &file_volley_v1_schedule_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +744,7 @@ func (x *GetScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetScheduleRequest.ProtoReflect.Descriptor instead.
 func (*GetScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetScheduleRequest) GetName() string {
@@ -364,14 +756,14 @@ func (x *GetScheduleRequest) GetName() string {
 
 type GetScheduleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Status        *ScheduleStatus        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetScheduleResponse) Reset() {
 	*x = GetScheduleResponse{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[4]
+	mi := &file_volley_v1_schedule_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +775,7 @@ func (x *GetScheduleResponse) String() string {
 func (*GetScheduleResponse) ProtoMessage() {}
 
 func (x *GetScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[4]
+	mi := &file_volley_v1_schedule_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,12 +788,359 @@ func (x *GetScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetScheduleResponse.ProtoReflect.Descriptor instead.
 func (*GetScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{6}
 }
 
-func (x *GetScheduleResponse) GetSchedule() *Schedule {
+func (x *GetScheduleResponse) GetStatus() *ScheduleStatus {
 	if x != nil {
-		return x.Schedule
+		return x.Status
+	}
+	return nil
+}
+
+type ListSchedulesRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	PageToken string                 `protobuf:"bytes,1,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// 0, and at most: 1,000.
+	PageSize      uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulesRequest) Reset() {
+	*x = ListSchedulesRequest{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulesRequest) ProtoMessage() {}
+
+func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
+func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListSchedulesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListSchedulesRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+type ListSchedulesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By user and name. Without `spec`, `aws`, `queued`, `active` and the holidays
+	// of lists, and with the last run of the history only.
+	Schedules     []*ScheduleStatus `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	NextPageToken string            `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// This coordinator lets no schedule fire: it runs only as long as a command.
+	Held          bool `protobuf:"varint,3,opt,name=held,proto3" json:"held,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulesResponse) Reset() {
+	*x = ListSchedulesResponse{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulesResponse) ProtoMessage() {}
+
+func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
+func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListSchedulesResponse) GetSchedules() []*ScheduleStatus {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+func (x *ListSchedulesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListSchedulesResponse) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+type PauseScheduleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// False resumes it. True drops the runs of the timetable that are queued.
+	Paused        bool `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseScheduleRequest) Reset() {
+	*x = PauseScheduleRequest{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseScheduleRequest) ProtoMessage() {}
+
+func (x *PauseScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseScheduleRequest.ProtoReflect.Descriptor instead.
+func (*PauseScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PauseScheduleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PauseScheduleRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type PauseScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Status        *ScheduleStatus        `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseScheduleResponse) Reset() {
+	*x = PauseScheduleResponse{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseScheduleResponse) ProtoMessage() {}
+
+func (x *PauseScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseScheduleResponse.ProtoReflect.Descriptor instead.
+func (*PauseScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *PauseScheduleResponse) GetStatus() *ScheduleStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+type RunScheduleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// One run now, for this day. Empty: today.
+	Day string `protobuf:"bytes,2,opt,name=day,proto3" json:"day,omitempty"`
+	// Instead, queue the past runs of these days, both included: a backfill. An
+	// empty `until` is today.
+	From  string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	Until string `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
+	// Instead, drop all queued runs.
+	Stop bool `protobuf:"varint,5,opt,name=stop,proto3" json:"stop,omitempty"`
+	// Change nothing.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunScheduleRequest) Reset() {
+	*x = RunScheduleRequest{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunScheduleRequest) ProtoMessage() {}
+
+func (x *RunScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunScheduleRequest.ProtoReflect.Descriptor instead.
+func (*RunScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RunScheduleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetStop() bool {
+	if x != nil {
+		return x.Stop
+	}
+	return false
+}
+
+func (x *RunScheduleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type RunScheduleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those that were submitted, queued or dropped.
+	Runs          []*ScheduleRun `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunScheduleResponse) Reset() {
+	*x = RunScheduleResponse{}
+	mi := &file_volley_v1_schedule_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunScheduleResponse) ProtoMessage() {}
+
+func (x *RunScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_schedule_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunScheduleResponse.ProtoReflect.Descriptor instead.
+func (*RunScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RunScheduleResponse) GetRuns() []*ScheduleRun {
+	if x != nil {
+		return x.Runs
 	}
 	return nil
 }
@@ -415,7 +1154,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[5]
+	mi := &file_volley_v1_schedule_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +1166,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[5]
+	mi := &file_volley_v1_schedule_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +1179,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -458,7 +1197,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_volley_v1_schedule_proto_msgTypes[6]
+	mi := &file_volley_v1_schedule_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +1209,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_schedule_proto_msgTypes[6]
+	mi := &file_volley_v1_schedule_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,14 +1222,14 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_schedule_proto_rawDescGZIP(), []int{14}
 }
 
 var File_volley_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_volley_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18volley/v1/schedule.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xdd\x02\n" +
+	"\x18volley/v1/schedule.proto\x12\tvolley.v1\x1a\x18volley/v1/aws_rule.proto\x1a\x18volley/v1/calendar.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x19volley/v1/submitter.proto\"\x8a\x03\n" +
 	"\bSchedule\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x128\n" +
 	"\ttimetable\x18\x02 \x01(\v2\x14.volley.v1.TimetableB\x04\x80\xd3\x18\bR\ttimetable\x122\n" +
@@ -499,18 +1238,81 @@ const file_volley_v1_schedule_proto_rawDesc = "" +
 	"\twithin_ms\x18\x05 \x01(\x03B\x04\x80\xd3\x18\bR\bwithinMs\x12,\n" +
 	"\x04spec\x18\x06 \x01(\v2\x12.volley.v1.JobSpecB\x04\x80\xd3\x18\bR\x04spec\x12\x1c\n" +
 	"\x06paused\x18\a \x01(\bB\x04\x80\xd3\x18\bR\x06paused\x12)\n" +
-	"\rreuse_records\x18\b \x01(\bB\x04\x80\xd3\x18\bR\freuseRecords\"E\n" +
+	"\rreuse_records\x18\b \x01(\bB\x04\x80\xd3\x18\bR\freuseRecords\x12+\n" +
+	"\x03aws\x18\x84\x02 \x01(\v2\x12.volley.v1.AwsRuleB\x04\x80\xd3\x18\bR\x03aws\"\xc2\x04\n" +
+	"\x0eScheduleStatus\x125\n" +
+	"\bschedule\x18\x01 \x01(\v2\x13.volley.v1.ScheduleB\x04\x80\xd3\x18\bR\bschedule\x12\x18\n" +
+	"\x04user\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04user\x128\n" +
+	"\tsubmitter\x18\x03 \x01(\v2\x14.volley.v1.SubmitterB\x04\x80\xd3\x18\bR\tsubmitter\x12 \n" +
+	"\brevision\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\brevision\x12#\n" +
+	"\n" +
+	"created_at\x18\x05 \x01(\x03B\x04\x80\xd3\x18\bR\tcreatedAt\x12!\n" +
+	"\tlast_time\x18\x06 \x01(\x03B\x04\x80\xd3\x18\bR\blastTime\x126\n" +
+	"\ahistory\x18\a \x03(\v2\x16.volley.v1.ScheduleRunB\x04\x80\xd3\x18\bR\ahistory\x124\n" +
+	"\x06queued\x18\b \x03(\v2\x16.volley.v1.ScheduleRunB\x04\x80\xd3\x18\bR\x06queued\x124\n" +
+	"\x06active\x18\t \x03(\v2\x16.volley.v1.ScheduleRunB\x04\x80\xd3\x18\bR\x06active\x12-\n" +
+	"\x0ftimetable_error\x18\n" +
+	" \x01(\tB\x04\x80\xd3\x18\bR\x0etimetableError\x12!\n" +
+	"\tnext_time\x18\v \x01(\x03B\x04\x80\xd3\x18\bR\bnextTime\x12'\n" +
+	"\fqueued_count\x18\f \x01(\rB\x04\x80\xd3\x18\bR\vqueuedCount\x12\x1c\n" +
+	"\x06hidden\x18\r \x01(\bB\x04\x80\xd3\x18\bR\x06hidden\"\xb5\x02\n" +
+	"\vScheduleRun\x12\x18\n" +
+	"\x04time\x18\x01 \x01(\x03B\x04\x80\xd3\x18\bR\x04time\x12\x16\n" +
+	"\x03day\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x03day\x12/\n" +
+	"\x05cause\x18\x03 \x01(\x0e2\x13.volley.v1.RunCauseB\x04\x80\xd3\x18\bR\x05cause\x125\n" +
+	"\aoutcome\x18\x04 \x01(\x0e2\x15.volley.v1.RunOutcomeB\x04\x80\xd3\x18\bR\aoutcome\x12\x1c\n" +
+	"\x06reason\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\x06reason\x12\x1e\n" +
+	"\arepeats\x18\x06 \x01(\x04B\x04\x80\xd3\x18\bR\arepeats\x12\x16\n" +
+	"\x03job\x18\a \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x126\n" +
+	"\tjob_state\x18\b \x01(\x0e2\x13.volley.v1.JobStateB\x04\x80\xd3\x18\bR\bjobState\"f\n" +
 	"\x12PutScheduleRequest\x12/\n" +
-	"\bschedule\x18\x01 \x01(\v2\x13.volley.v1.ScheduleR\bschedule\"F\n" +
-	"\x13PutScheduleResponse\x12/\n" +
-	"\bschedule\x18\x01 \x01(\v2\x13.volley.v1.ScheduleR\bschedule\"(\n" +
+	"\bschedule\x18\x01 \x01(\v2\x13.volley.v1.ScheduleR\bschedule\x12\x1f\n" +
+	"\vkeep_paused\x18\x02 \x01(\bR\n" +
+	"keepPaused\"d\n" +
+	"\x13PutScheduleResponse\x121\n" +
+	"\x06status\x18\x01 \x01(\v2\x19.volley.v1.ScheduleStatusR\x06status\x12\x1a\n" +
+	"\breplaced\x18\x02 \x01(\bR\breplaced\"(\n" +
 	"\x12GetScheduleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"F\n" +
-	"\x13GetScheduleResponse\x12/\n" +
-	"\bschedule\x18\x01 \x01(\v2\x13.volley.v1.ScheduleR\bschedule\"+\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"H\n" +
+	"\x13GetScheduleResponse\x121\n" +
+	"\x06status\x18\x01 \x01(\v2\x19.volley.v1.ScheduleStatusR\x06status\"R\n" +
+	"\x14ListSchedulesRequest\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x01 \x01(\tR\tpageToken\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\rR\bpageSize\"\x8c\x01\n" +
+	"\x15ListSchedulesResponse\x127\n" +
+	"\tschedules\x18\x01 \x03(\v2\x19.volley.v1.ScheduleStatusR\tschedules\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x12\n" +
+	"\x04held\x18\x03 \x01(\bR\x04held\"B\n" +
+	"\x14PauseScheduleRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"J\n" +
+	"\x15PauseScheduleResponse\x121\n" +
+	"\x06status\x18\x01 \x01(\v2\x19.volley.v1.ScheduleStatusR\x06status\"\x91\x01\n" +
+	"\x12RunScheduleRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03day\x18\x02 \x01(\tR\x03day\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\tR\x05until\x12\x12\n" +
+	"\x04stop\x18\x05 \x01(\bR\x04stop\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"A\n" +
+	"\x13RunScheduleResponse\x12*\n" +
+	"\x04runs\x18\x01 \x03(\v2\x16.volley.v1.ScheduleRunR\x04runs\"+\n" +
 	"\x15DeleteScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteScheduleResponse*[\n" +
+	"\x16DeleteScheduleResponse*S\n" +
+	"\bRunCause\x12\x19\n" +
+	"\x15RUN_CAUSE_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10RUN_CAUSE_MANUAL\x10\x01\x12\x16\n" +
+	"\x12RUN_CAUSE_BACKFILL\x10\x02*\xa6\x01\n" +
+	"\n" +
+	"RunOutcome\x12\x1b\n" +
+	"\x17RUN_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15RUN_OUTCOME_SUBMITTED\x10\x01\x12\x16\n" +
+	"\x12RUN_OUTCOME_QUEUED\x10\x02\x12\x17\n" +
+	"\x13RUN_OUTCOME_SKIPPED\x10\x03\x12\x16\n" +
+	"\x12RUN_OUTCOME_MISSED\x10\x04\x12\x17\n" +
+	"\x13RUN_OUTCOME_REFUSED\x10\x05*[\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rOVERLAP_QUEUE\x10\x01\x12\x13\n" +
@@ -520,10 +1322,13 @@ const file_volley_v1_schedule_proto_rawDesc = "" +
 	"\x12MISSED_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMISSED_NONE\x10\x01\x12\x0e\n" +
 	"\n" +
-	"MISSED_ALL\x10\x022\x93\x02\n" +
+	"MISSED_ALL\x10\x022\x93\x04\n" +
 	"\x0fScheduleService\x12Q\n" +
 	"\vPutSchedule\x12\x1d.volley.v1.PutScheduleRequest\x1a\x1e.volley.v1.PutScheduleResponse\"\x03\x90\x02\x02\x12Q\n" +
-	"\vGetSchedule\x12\x1d.volley.v1.GetScheduleRequest\x1a\x1e.volley.v1.GetScheduleResponse\"\x03\x90\x02\x01\x12Z\n" +
+	"\vGetSchedule\x12\x1d.volley.v1.GetScheduleRequest\x1a\x1e.volley.v1.GetScheduleResponse\"\x03\x90\x02\x01\x12W\n" +
+	"\rListSchedules\x12\x1f.volley.v1.ListSchedulesRequest\x1a .volley.v1.ListSchedulesResponse\"\x03\x90\x02\x01\x12W\n" +
+	"\rPauseSchedule\x12\x1f.volley.v1.PauseScheduleRequest\x1a .volley.v1.PauseScheduleResponse\"\x03\x90\x02\x02\x12L\n" +
+	"\vRunSchedule\x12\x1d.volley.v1.RunScheduleRequest\x1a\x1e.volley.v1.RunScheduleResponse\x12Z\n" +
 	"\x0eDeleteSchedule\x12 .volley.v1.DeleteScheduleRequest\x1a!.volley.v1.DeleteScheduleResponse\"\x03\x90\x02\x02B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
@@ -538,40 +1343,71 @@ func file_volley_v1_schedule_proto_rawDescGZIP() []byte {
 	return file_volley_v1_schedule_proto_rawDescData
 }
 
-var file_volley_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_volley_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_volley_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_volley_v1_schedule_proto_goTypes = []any{
-	(Overlap)(0),                   // 0: volley.v1.Overlap
-	(Missed)(0),                    // 1: volley.v1.Missed
-	(*Schedule)(nil),               // 2: volley.v1.Schedule
-	(*PutScheduleRequest)(nil),     // 3: volley.v1.PutScheduleRequest
-	(*PutScheduleResponse)(nil),    // 4: volley.v1.PutScheduleResponse
-	(*GetScheduleRequest)(nil),     // 5: volley.v1.GetScheduleRequest
-	(*GetScheduleResponse)(nil),    // 6: volley.v1.GetScheduleResponse
-	(*DeleteScheduleRequest)(nil),  // 7: volley.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil), // 8: volley.v1.DeleteScheduleResponse
-	(*Timetable)(nil),              // 9: volley.v1.Timetable
-	(*JobSpec)(nil),                // 10: volley.v1.JobSpec
+	(RunCause)(0),                  // 0: volley.v1.RunCause
+	(RunOutcome)(0),                // 1: volley.v1.RunOutcome
+	(Overlap)(0),                   // 2: volley.v1.Overlap
+	(Missed)(0),                    // 3: volley.v1.Missed
+	(*Schedule)(nil),               // 4: volley.v1.Schedule
+	(*ScheduleStatus)(nil),         // 5: volley.v1.ScheduleStatus
+	(*ScheduleRun)(nil),            // 6: volley.v1.ScheduleRun
+	(*PutScheduleRequest)(nil),     // 7: volley.v1.PutScheduleRequest
+	(*PutScheduleResponse)(nil),    // 8: volley.v1.PutScheduleResponse
+	(*GetScheduleRequest)(nil),     // 9: volley.v1.GetScheduleRequest
+	(*GetScheduleResponse)(nil),    // 10: volley.v1.GetScheduleResponse
+	(*ListSchedulesRequest)(nil),   // 11: volley.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),  // 12: volley.v1.ListSchedulesResponse
+	(*PauseScheduleRequest)(nil),   // 13: volley.v1.PauseScheduleRequest
+	(*PauseScheduleResponse)(nil),  // 14: volley.v1.PauseScheduleResponse
+	(*RunScheduleRequest)(nil),     // 15: volley.v1.RunScheduleRequest
+	(*RunScheduleResponse)(nil),    // 16: volley.v1.RunScheduleResponse
+	(*DeleteScheduleRequest)(nil),  // 17: volley.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil), // 18: volley.v1.DeleteScheduleResponse
+	(*Timetable)(nil),              // 19: volley.v1.Timetable
+	(*JobSpec)(nil),                // 20: volley.v1.JobSpec
+	(*AwsRule)(nil),                // 21: volley.v1.AwsRule
+	(*Submitter)(nil),              // 22: volley.v1.Submitter
+	(JobState)(0),                  // 23: volley.v1.JobState
 }
 var file_volley_v1_schedule_proto_depIdxs = []int32{
-	9,  // 0: volley.v1.Schedule.timetable:type_name -> volley.v1.Timetable
-	0,  // 1: volley.v1.Schedule.overlap:type_name -> volley.v1.Overlap
-	1,  // 2: volley.v1.Schedule.missed:type_name -> volley.v1.Missed
-	10, // 3: volley.v1.Schedule.spec:type_name -> volley.v1.JobSpec
-	2,  // 4: volley.v1.PutScheduleRequest.schedule:type_name -> volley.v1.Schedule
-	2,  // 5: volley.v1.PutScheduleResponse.schedule:type_name -> volley.v1.Schedule
-	2,  // 6: volley.v1.GetScheduleResponse.schedule:type_name -> volley.v1.Schedule
-	3,  // 7: volley.v1.ScheduleService.PutSchedule:input_type -> volley.v1.PutScheduleRequest
-	5,  // 8: volley.v1.ScheduleService.GetSchedule:input_type -> volley.v1.GetScheduleRequest
-	7,  // 9: volley.v1.ScheduleService.DeleteSchedule:input_type -> volley.v1.DeleteScheduleRequest
-	4,  // 10: volley.v1.ScheduleService.PutSchedule:output_type -> volley.v1.PutScheduleResponse
-	6,  // 11: volley.v1.ScheduleService.GetSchedule:output_type -> volley.v1.GetScheduleResponse
-	8,  // 12: volley.v1.ScheduleService.DeleteSchedule:output_type -> volley.v1.DeleteScheduleResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	19, // 0: volley.v1.Schedule.timetable:type_name -> volley.v1.Timetable
+	2,  // 1: volley.v1.Schedule.overlap:type_name -> volley.v1.Overlap
+	3,  // 2: volley.v1.Schedule.missed:type_name -> volley.v1.Missed
+	20, // 3: volley.v1.Schedule.spec:type_name -> volley.v1.JobSpec
+	21, // 4: volley.v1.Schedule.aws:type_name -> volley.v1.AwsRule
+	4,  // 5: volley.v1.ScheduleStatus.schedule:type_name -> volley.v1.Schedule
+	22, // 6: volley.v1.ScheduleStatus.submitter:type_name -> volley.v1.Submitter
+	6,  // 7: volley.v1.ScheduleStatus.history:type_name -> volley.v1.ScheduleRun
+	6,  // 8: volley.v1.ScheduleStatus.queued:type_name -> volley.v1.ScheduleRun
+	6,  // 9: volley.v1.ScheduleStatus.active:type_name -> volley.v1.ScheduleRun
+	0,  // 10: volley.v1.ScheduleRun.cause:type_name -> volley.v1.RunCause
+	1,  // 11: volley.v1.ScheduleRun.outcome:type_name -> volley.v1.RunOutcome
+	23, // 12: volley.v1.ScheduleRun.job_state:type_name -> volley.v1.JobState
+	4,  // 13: volley.v1.PutScheduleRequest.schedule:type_name -> volley.v1.Schedule
+	5,  // 14: volley.v1.PutScheduleResponse.status:type_name -> volley.v1.ScheduleStatus
+	5,  // 15: volley.v1.GetScheduleResponse.status:type_name -> volley.v1.ScheduleStatus
+	5,  // 16: volley.v1.ListSchedulesResponse.schedules:type_name -> volley.v1.ScheduleStatus
+	5,  // 17: volley.v1.PauseScheduleResponse.status:type_name -> volley.v1.ScheduleStatus
+	6,  // 18: volley.v1.RunScheduleResponse.runs:type_name -> volley.v1.ScheduleRun
+	7,  // 19: volley.v1.ScheduleService.PutSchedule:input_type -> volley.v1.PutScheduleRequest
+	9,  // 20: volley.v1.ScheduleService.GetSchedule:input_type -> volley.v1.GetScheduleRequest
+	11, // 21: volley.v1.ScheduleService.ListSchedules:input_type -> volley.v1.ListSchedulesRequest
+	13, // 22: volley.v1.ScheduleService.PauseSchedule:input_type -> volley.v1.PauseScheduleRequest
+	15, // 23: volley.v1.ScheduleService.RunSchedule:input_type -> volley.v1.RunScheduleRequest
+	17, // 24: volley.v1.ScheduleService.DeleteSchedule:input_type -> volley.v1.DeleteScheduleRequest
+	8,  // 25: volley.v1.ScheduleService.PutSchedule:output_type -> volley.v1.PutScheduleResponse
+	10, // 26: volley.v1.ScheduleService.GetSchedule:output_type -> volley.v1.GetScheduleResponse
+	12, // 27: volley.v1.ScheduleService.ListSchedules:output_type -> volley.v1.ListSchedulesResponse
+	14, // 28: volley.v1.ScheduleService.PauseSchedule:output_type -> volley.v1.PauseScheduleResponse
+	16, // 29: volley.v1.ScheduleService.RunSchedule:output_type -> volley.v1.RunScheduleResponse
+	18, // 30: volley.v1.ScheduleService.DeleteSchedule:output_type -> volley.v1.DeleteScheduleResponse
+	25, // [25:31] is the sub-list for method output_type
+	19, // [19:25] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_schedule_proto_init() }
@@ -579,16 +1415,18 @@ func file_volley_v1_schedule_proto_init() {
 	if File_volley_v1_schedule_proto != nil {
 		return
 	}
+	file_volley_v1_aws_rule_proto_init()
 	file_volley_v1_calendar_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
+	file_volley_v1_submitter_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_schedule_proto_rawDesc), len(file_volley_v1_schedule_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   7,
+			NumEnums:      4,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

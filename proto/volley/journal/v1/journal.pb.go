@@ -132,6 +132,8 @@ type Entry struct {
 	//	*Entry_DefinitionDeregister
 	//	*Entry_PoolPut
 	//	*Entry_PoolDelete
+	//	*Entry_SchedulePut
+	//	*Entry_ScheduleChange
 	//	*Entry_TagsChange
 	//	*Entry_AwsSettingsPut
 	//	*Entry_AwsKeyPut
@@ -584,6 +586,24 @@ func (x *Entry) GetPoolDelete() string {
 	return ""
 }
 
+func (x *Entry) GetSchedulePut() *v1.ScheduleStatus {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_SchedulePut); ok {
+			return x.SchedulePut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetScheduleChange() *ScheduleChange {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ScheduleChange); ok {
+			return x.ScheduleChange
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetTagsChange() *v1.ChangeTagsRequest {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_TagsChange); ok {
@@ -831,6 +851,15 @@ type Entry_PoolDelete struct {
 	PoolDelete string `protobuf:"bytes,53,opt,name=pool_delete,json=poolDelete,proto3,oneof"`
 }
 
+type Entry_SchedulePut struct {
+	// Schedule, user and submitter only.
+	SchedulePut *v1.ScheduleStatus `protobuf:"bytes,210,opt,name=schedule_put,json=schedulePut,proto3,oneof"`
+}
+
+type Entry_ScheduleChange struct {
+	ScheduleChange *ScheduleChange `protobuf:"bytes,211,opt,name=schedule_change,json=scheduleChange,proto3,oneof"`
+}
+
 type Entry_TagsChange struct {
 	TagsChange *v1.ChangeTagsRequest `protobuf:"bytes,54,opt,name=tags_change,json=tagsChange,proto3,oneof"`
 }
@@ -949,6 +978,10 @@ func (*Entry_DefinitionDeregister) isEntry_Op() {}
 func (*Entry_PoolPut) isEntry_Op() {}
 
 func (*Entry_PoolDelete) isEntry_Op() {}
+
+func (*Entry_SchedulePut) isEntry_Op() {}
+
+func (*Entry_ScheduleChange) isEntry_Op() {}
 
 func (*Entry_TagsChange) isEntry_Op() {}
 
@@ -1177,6 +1210,8 @@ type Submit struct {
 	DoneRecords []*v1.RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
 	// Of a map: how many records earlier jobs have done, in all tasks.
 	ReusedRecords uint64 `protobuf:"varint,13,opt,name=reused_records,json=reusedRecords,proto3" json:"reused_records,omitempty"`
+	// The firing that the job is for, with one run. Both apply, or neither.
+	Firing *ScheduleChange `protobuf:"bytes,210,opt,name=firing,proto3" json:"firing,omitempty"`
 	// Of a map with Map.grow: the records between those of Map.data and `size`,
 	// except those that `reuse` takes from the added records of earlier jobs.
 	AddedRecords  []*v1.AddedRecord `protobuf:"bytes,150,rep,name=added_records,json=addedRecords,proto3" json:"added_records,omitempty"`
@@ -1324,6 +1359,13 @@ func (x *Submit) GetReusedRecords() uint64 {
 		return x.ReusedRecords
 	}
 	return 0
+}
+
+func (x *Submit) GetFiring() *ScheduleChange {
+	if x != nil {
+		return x.Firing
+	}
+	return nil
 }
 
 func (x *Submit) GetAddedRecords() []*v1.AddedRecord {
@@ -3518,6 +3560,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Preemptions
 	//	*SnapshotFrame_Definition
 	//	*SnapshotFrame_Pool
+	//	*SnapshotFrame_Schedule
 	//	*SnapshotFrame_JobTags
 	//	*SnapshotFrame_AwsSettings
 	//	*SnapshotFrame_AwsKey
@@ -3746,6 +3789,15 @@ func (x *SnapshotFrame) GetPool() *v1.Pool {
 	return nil
 }
 
+func (x *SnapshotFrame) GetSchedule() *v1.ScheduleStatus {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Schedule); ok {
+			return x.Schedule
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotFrame) GetJobTags() *v1.ChangeTagsRequest {
 	if x != nil {
 		if x, ok := x.Frame.(*SnapshotFrame_JobTags); ok {
@@ -3890,6 +3942,10 @@ type SnapshotFrame_Pool struct {
 	Pool *v1.Pool `protobuf:"bytes,52,opt,name=pool,proto3,oneof"`
 }
 
+type SnapshotFrame_Schedule struct {
+	Schedule *v1.ScheduleStatus `protobuf:"bytes,210,opt,name=schedule,proto3,oneof"`
+}
+
 type SnapshotFrame_JobTags struct {
 	// The tags of a job whose tags have changed, after that job.
 	JobTags *v1.ChangeTagsRequest `protobuf:"bytes,54,opt,name=job_tags,json=jobTags,proto3,oneof"`
@@ -3956,6 +4012,8 @@ func (*SnapshotFrame_Preemptions) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Definition) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Pool) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Schedule) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_JobTags) isSnapshotFrame_Frame() {}
 
@@ -6135,10 +6193,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xe0\x19\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xfc\x1a\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6196,6 +6254,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\bpool_put\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\apoolPut\x12'\n" +
 	"\vpool_delete\x185 \x01(\tB\x04\x80\xd3\x18\aH\x00R\n" +
 	"poolDelete\x12E\n" +
+	"\fschedule_put\x18\xd2\x01 \x01(\v2\x19.volley.v1.ScheduleStatusB\x04\x80\xd3\x18\bH\x00R\vschedulePut\x12S\n" +
+	"\x0fschedule_change\x18\xd3\x01 \x01(\v2!.volley.journal.v1.ScheduleChangeB\x04\x80\xd3\x18\bH\x00R\x0escheduleChange\x12E\n" +
 	"\vtags_change\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\n" +
 	"tagsChange\x12H\n" +
 	"\x10aws_settings_put\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\x0eawsSettingsPut\x129\n" +
@@ -6216,7 +6276,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xc1\x05\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x83\x06\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6235,7 +6295,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0ereuses_details\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12@\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
-	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\x12B\n" +
+	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\x12@\n" +
+	"\x06firing\x18\xd2\x01 \x01(\v2!.volley.journal.v1.ScheduleChangeB\x04\x80\xd3\x18\bR\x06firing\x12B\n" +
 	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordB\x04\x80\xd3\x18\bR\faddedRecords\"\x95\x01\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
@@ -6400,7 +6461,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\x9c\f\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xdc\f\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -6423,7 +6484,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"definition\x182 \x01(\v2\x15.volley.v1.DefinitionB\x04\x80\xd3\x18\aH\x00R\n" +
 	"definition\x12+\n" +
-	"\x04pool\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\x04pool\x12?\n" +
+	"\x04pool\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\x04pool\x12>\n" +
+	"\bschedule\x18\xd2\x01 \x01(\v2\x19.volley.v1.ScheduleStatusB\x04\x80\xd3\x18\bH\x00R\bschedule\x12?\n" +
 	"\bjob_tags\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\ajobTags\x12A\n" +
 	"\faws_settings\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\vawsSettings\x122\n" +
 	"\aaws_key\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\x06awsKey\x12;\n" +
@@ -6737,30 +6799,32 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*KeepRoom)(nil),              // 66: volley.journal.v1.KeepRoom
 	(*v1.Definition)(nil),         // 67: volley.v1.Definition
 	(*v1.Pool)(nil),               // 68: volley.v1.Pool
-	(*v1.ChangeTagsRequest)(nil),  // 69: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 70: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 71: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 72: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 73: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 74: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),       // 75: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 76: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 77: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 78: volley.v1.Hello
-	(*v1.Report)(nil),             // 79: volley.v1.Report
-	(*v1.Machine)(nil),            // 80: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 81: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 82: volley.v1.Queue
-	(*v1.Limit)(nil),              // 83: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 84: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 85: volley.v1.LeaseUse
-	(*Outbox)(nil),                // 86: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 87: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 88: volley.journal.v1.SnapshotPreemptions
-	(*SnapshotAddedRecords)(nil),  // 89: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 90: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 91: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 92: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.ScheduleStatus)(nil),     // 69: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 70: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 71: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 72: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 73: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 74: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 75: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 76: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),       // 77: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 78: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 79: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 80: volley.v1.Hello
+	(*v1.Report)(nil),             // 81: volley.v1.Report
+	(*v1.Machine)(nil),            // 82: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 83: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 84: volley.v1.Queue
+	(*v1.Limit)(nil),              // 85: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 86: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 87: volley.v1.LeaseUse
+	(*Outbox)(nil),                // 88: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 89: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 90: volley.journal.v1.SnapshotPreemptions
+	(*SnapshotAddedRecords)(nil),  // 91: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 92: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 93: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 94: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6806,78 +6870,82 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	66,  // 40: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
 	67,  // 41: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
 	68,  // 42: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	69,  // 43: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	70,  // 44: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	71,  // 45: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	72,  // 46: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	72,  // 47: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	73,  // 48: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	74,  // 49: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 50: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 51: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	75,  // 52: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	76,  // 53: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	77,  // 54: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	78,  // 55: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	79,  // 56: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	80,  // 57: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	81,  // 58: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 59: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	82,  // 60: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	83,  // 61: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 62: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 63: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	84,  // 64: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 65: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	85,  // 66: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 67: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 68: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 69: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 70: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 71: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 72: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 73: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 74: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 75: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	86,  // 76: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	87,  // 77: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	61,  // 78: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	62,  // 79: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	63,  // 80: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	64,  // 81: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 82: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	88,  // 83: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	67,  // 84: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	68,  // 85: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	69,  // 86: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	70,  // 87: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	71,  // 88: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	72,  // 89: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	89,  // 90: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	78,  // 91: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 92: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 93: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	90,  // 94: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	82,  // 95: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	83,  // 96: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 97: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 98: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	74,  // 99: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 100: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 101: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	51,  // 102: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 103: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 104: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	91,  // 105: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 106: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	92,  // 107: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	55,  // 108: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 109: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	110, // [110:110] is the sub-list for method output_type
-	110, // [110:110] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	69,  // 43: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	70,  // 44: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	71,  // 45: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	72,  // 46: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	73,  // 47: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	74,  // 48: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	74,  // 49: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	75,  // 50: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	76,  // 51: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 52: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 53: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	77,  // 54: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	70,  // 55: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	78,  // 56: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	79,  // 57: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	80,  // 58: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	81,  // 59: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	82,  // 60: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	83,  // 61: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 62: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	84,  // 63: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	85,  // 64: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 65: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 66: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	86,  // 67: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 68: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	87,  // 69: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 70: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 71: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 72: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 73: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 74: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 75: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 76: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 77: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 78: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	88,  // 79: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	89,  // 80: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	61,  // 81: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	62,  // 82: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	63,  // 83: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	64,  // 84: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 85: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	90,  // 86: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	67,  // 87: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	68,  // 88: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	69,  // 89: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	71,  // 90: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	72,  // 91: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	73,  // 92: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	74,  // 93: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	91,  // 94: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	80,  // 95: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 96: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 97: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	92,  // 98: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	84,  // 99: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	85,  // 100: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 101: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 102: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	76,  // 103: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 104: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 105: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	51,  // 106: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 107: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 108: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	93,  // 109: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 110: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	94,  // 111: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	55,  // 112: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 113: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	114, // [114:114] is the sub-list for method output_type
+	114, // [114:114] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6890,6 +6958,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_metric_proto_init()
 	file_volley_journal_v1_notify_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
+	file_volley_journal_v1_schedule_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
 		(*Entry_Cancel)(nil),
@@ -6935,6 +7004,8 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_DefinitionDeregister)(nil),
 		(*Entry_PoolPut)(nil),
 		(*Entry_PoolDelete)(nil),
+		(*Entry_SchedulePut)(nil),
+		(*Entry_ScheduleChange)(nil),
 		(*Entry_TagsChange)(nil),
 		(*Entry_AwsSettingsPut)(nil),
 		(*Entry_AwsKeyPut)(nil),
@@ -6968,6 +7039,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Preemptions)(nil),
 		(*SnapshotFrame_Definition)(nil),
 		(*SnapshotFrame_Pool)(nil),
+		(*SnapshotFrame_Schedule)(nil),
 		(*SnapshotFrame_JobTags)(nil),
 		(*SnapshotFrame_AwsSettings)(nil),
 		(*SnapshotFrame_AwsKey)(nil),
