@@ -620,7 +620,7 @@ func (s *Server) reopenJournal(ctx context.Context, old journal.Journal) (journa
 // resumeAPI continues the work of the previous leader.
 func (s *Server) resumeAPI() {
 	for errors.Is(s.engine.View(context.Background(), s.api.Resume), engine.ErrStalled) { // other errors end the leadership
-		s.cfg.Logger.Warn("maps that grow wait for the journal")
+		s.cfg.Logger.Warn("schedules, flows and maps that grow wait for the journal")
 	}
 }
 

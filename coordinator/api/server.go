@@ -116,9 +116,17 @@ type Server struct {
 	tags        *tagService
 	aws         *awsService
 
-	hub    *hub
-	points *points.Cache
-	grower *grower.Grower
+	hub     *hub
+	points  *points.Cache
+	drivers []driver
+}
+
+// driver is work that the leader does on its own, outside the engine's loop. See the methods of Server.
+type driver interface {
+	Resume(st *state.State)
+	Release(st *state.State, effects []state.Effect)
+	Reset()
+	Close()
 }
 
 // jobService implements JobService and SubmitService, with one type for each group of calls.
@@ -158,8 +166,8 @@ func New(c Config) *Server {
 		fetcher.leadingSince = func() time.Time { return started }
 	}
 	c.Images.OnChange(hub.imagesChanged)
-	return &Server{
-		Blobs: blobs, Outputs: &OutputStore{outputs}, Watches: watches, Aws: awsCache, hub: hub, points: cache, grower: grower.New(c.Engine, cache, blobs),
+	s := &Server{
+		Blobs: blobs, Outputs: &OutputStore{outputs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
@@ -185,6 +193,8 @@ func New(c Config) *Server {
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
+	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
+	return s
 }
 
 // Register adds the services to a gRPC server.
@@ -214,11 +224,17 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 func (s *Server) Release(st *state.State, effects []state.Effect) {
 	s.Aws.release(effects)
 	s.hub.release(effects)
-	s.grower.Release(st, effects)
+	for _, d := range s.drivers {
+		d.Release(st, effects)
+	}
 }
 
 // Resume continues the work of the previous leader. Call it in a view when leadership begins.
-func (s *Server) Resume(st *state.State) { s.grower.Resume(st) }
+func (s *Server) Resume(st *state.State) {
+	for _, d := range s.drivers {
+		d.Resume(st)
+	}
+}
 
 // Reset ends all watches and drops cached points. Call it on loss of
 // leadership: the next state may have other jobs under the same numbers. It
@@ -226,7 +242,9 @@ func (s *Server) Resume(st *state.State) { s.grower.Resume(st) }
 func (s *Server) Reset() {
 	s.hub.reset(request.ToStatus(engine.ErrNotLeader))
 	s.events.reset(request.ToStatus(engine.ErrNotLeader))
-	s.grower.Reset()
+	for _, d := range s.drivers {
+		d.Reset()
+	}
 	s.points.Clear()
 	s.Aws.drop()
 	s.jobs.planner.DropCachedPlan()
@@ -235,6 +253,8 @@ func (s *Server) Reset() {
 // Close ends all watches. It does not wait for their calls to return.
 func (s *Server) Close() {
 	s.hub.close()
-	s.grower.Close()
+	for _, d := range s.drivers {
+		d.Close()
+	}
 	s.jobs.planner.DropCachedPlan()
 }
