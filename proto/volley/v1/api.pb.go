@@ -3214,7 +3214,7 @@ func (x *ListResultsResponse) GetCaughtUp() bool {
 type ExplainJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Leave out `failures`, `remarks` and `turn`.
+	// Leave out `failures`, `remarks`, `turn` and `cause`.
 	Brief         bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3282,7 +3282,9 @@ type ExplainJobResponse struct {
 	Turn *Turn `protobuf:"bytes,7,opt,name=turn,proto3" json:"turn,omitempty"`
 	// Set if tasks of the job are runnable and would not start even if all other
 	// work ended.
-	BlockCause    BlockCause `protobuf:"varint,8,opt,name=block_cause,json=blockCause,proto3,enum=volley.v1.BlockCause" json:"block_cause,omitempty"`
+	BlockCause BlockCause `protobuf:"varint,8,opt,name=block_cause,json=blockCause,proto3,enum=volley.v1.BlockCause" json:"block_cause,omitempty"`
+	// Set if it waits for, or has failed because of, a dependency or a step.
+	Cause         *RootCause `protobuf:"bytes,250,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3373,6 +3375,95 @@ func (x *ExplainJobResponse) GetBlockCause() BlockCause {
 	return BlockCause_BLOCK_CAUSE_UNSPECIFIED
 }
 
+func (x *ExplainJobResponse) GetCause() *RootCause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+// RootCause is the end of a chain of dependencies or steps: what runs, waits or
+// has failed for a reason of its own.
+type RootCause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `id` or `id:index`. A step without a job is a task of its flow.
+	JobId string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Name  string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// What ExplainJob tells the caller about it, without `cause`.
+	Explanation *ExplainJobResponse `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// The names of the first few links before it, from the job that was asked about.
+	Via []string `protobuf:"bytes,4,rep,name=via,proto3" json:"via,omitempty"`
+	// How many more there are.
+	ViaOmitted    uint32 `protobuf:"varint,5,opt,name=via_omitted,json=viaOmitted,proto3" json:"via_omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RootCause) Reset() {
+	*x = RootCause{}
+	mi := &file_volley_v1_api_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RootCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RootCause) ProtoMessage() {}
+
+func (x *RootCause) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
+func (*RootCause) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *RootCause) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *RootCause) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RootCause) GetExplanation() *ExplainJobResponse {
+	if x != nil {
+		return x.Explanation
+	}
+	return nil
+}
+
+func (x *RootCause) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
+}
+
+func (x *RootCause) GetViaOmitted() uint32 {
+	if x != nil {
+		return x.ViaOmitted
+	}
+	return 0
+}
+
 type FailureGroup struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Count        uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
@@ -3387,7 +3478,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3490,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3503,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3458,7 +3549,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3561,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3574,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 type ListNodesResponse struct {
@@ -3498,7 +3589,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3601,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3614,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3595,7 +3686,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3698,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3711,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetId() string {
@@ -3841,7 +3932,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +3944,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +3957,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3916,7 +4007,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3928,7 +4019,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3941,7 +4032,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3996,7 +4087,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4099,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4021,7 +4112,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -4041,7 +4132,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4053,7 +4144,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4066,7 +4157,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -4103,7 +4194,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4206,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4219,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -4272,7 +4363,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4375,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4388,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4390,7 +4481,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4402,7 +4493,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4415,7 +4506,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4443,7 +4534,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4546,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4559,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4523,7 +4614,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4535,7 +4626,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4639,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4685,7 +4776,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4788,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4801,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4777,7 +4868,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4789,7 +4880,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4802,7 +4893,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4918,7 +5009,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5021,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5034,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 type GetServerInfoResponse struct {
@@ -4979,7 +5070,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5082,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5095,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -5117,7 +5208,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5129,7 +5220,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5142,7 +5233,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -5205,7 +5296,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5217,7 +5308,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5230,7 +5321,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -5278,7 +5369,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5381,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5303,7 +5394,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5322,7 +5413,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5425,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5438,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5368,7 +5459,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5471,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5484,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5418,7 +5509,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5430,7 +5521,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5443,7 +5534,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 type GetBlobRequest struct {
@@ -5455,7 +5546,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5467,7 +5558,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5480,7 +5571,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5499,7 +5590,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5602,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5615,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5766,7 +5857,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xdd\x02\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x8a\x03\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -5776,7 +5867,15 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\aremarks\x18\x06 \x03(\v2\x17.volley.v1.FailureGroupR\aremarks\x12#\n" +
 	"\x04turn\x18\a \x01(\v2\x0f.volley.v1.TurnR\x04turn\x126\n" +
 	"\vblock_cause\x18\b \x01(\x0e2\x15.volley.v1.BlockCauseR\n" +
-	"blockCause\"\xad\x01\n" +
+	"blockCause\x12+\n" +
+	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\"\xaa\x01\n" +
+	"\tRootCause\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12?\n" +
+	"\vexplanation\x18\x03 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\vexplanation\x12\x10\n" +
+	"\x03via\x18\x04 \x03(\tR\x03via\x12\x1f\n" +
+	"\vvia_omitted\x18\x05 \x01(\rR\n" +
+	"viaOmitted\"\xad\x01\n" +
 	"\fFailureGroup\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12#\n" +
 	"\rstatus_reason\x18\x02 \x01(\tR\fstatusReason\x12\x16\n" +
@@ -6073,7 +6172,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -6122,68 +6221,69 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*ListResultsResponse)(nil),      // 44: volley.v1.ListResultsResponse
 	(*ExplainJobRequest)(nil),        // 45: volley.v1.ExplainJobRequest
 	(*ExplainJobResponse)(nil),       // 46: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 47: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 48: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 49: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 50: volley.v1.Node
-	(*DiskShortage)(nil),             // 51: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 52: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 53: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 54: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 55: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 56: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 57: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 58: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 59: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 60: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 61: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 62: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 63: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 64: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 65: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 66: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 67: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 68: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 69: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 70: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 71: volley.v1.GetBlobResponse
-	nil,                              // 72: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 73: volley.v1.JobSpec
-	(*Job)(nil),                      // 74: volley.v1.Job
-	(*Dependency)(nil),               // 75: volley.v1.Dependency
-	(*Child)(nil),                    // 76: volley.v1.Child
-	(JobState)(0),                    // 77: volley.v1.JobState
-	(*Label)(nil),                    // 78: volley.v1.Label
-	(*Turn)(nil),                     // 79: volley.v1.Turn
-	(BlockCause)(0),                  // 80: volley.v1.BlockCause
-	(*Resources)(nil),                // 81: volley.v1.Resources
-	(*ImageSupport)(nil),             // 82: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 83: volley.v1.Saving
-	(*MetricSeries)(nil),             // 84: volley.v1.MetricSeries
+	(*RootCause)(nil),                // 47: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 48: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 49: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 50: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 51: volley.v1.Node
+	(*DiskShortage)(nil),             // 52: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 53: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 54: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 55: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 56: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 57: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 58: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 59: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 60: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 61: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 62: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 63: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 64: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 65: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 66: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 67: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 68: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 69: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 70: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 71: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 72: volley.v1.GetBlobResponse
+	nil,                              // 73: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 74: volley.v1.JobSpec
+	(*Job)(nil),                      // 75: volley.v1.Job
+	(*Dependency)(nil),               // 76: volley.v1.Dependency
+	(*Child)(nil),                    // 77: volley.v1.Child
+	(JobState)(0),                    // 78: volley.v1.JobState
+	(*Label)(nil),                    // 79: volley.v1.Label
+	(*Turn)(nil),                     // 80: volley.v1.Turn
+	(BlockCause)(0),                  // 81: volley.v1.BlockCause
+	(*Resources)(nil),                // 82: volley.v1.Resources
+	(*ImageSupport)(nil),             // 83: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 84: volley.v1.Saving
+	(*MetricSeries)(nil),             // 85: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	73, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	74, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	73, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	74, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	75, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	74, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	13, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	12, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	11, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	75, // 6: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	76, // 6: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
 	16, // 7: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	72, // 8: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	74, // 9: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	76, // 10: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	73, // 11: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	75, // 12: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	73, // 8: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	75, // 9: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	77, // 10: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	74, // 11: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	76, // 12: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
 	18, // 13: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
 	17, // 14: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	77, // 15: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	78, // 16: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	78, // 15: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	79, // 16: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,  // 17: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	74, // 18: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	77, // 19: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	76, // 20: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	74, // 21: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	75, // 18: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	78, // 19: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	77, // 20: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	75, // 21: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
 	1,  // 22: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
 	38, // 23: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
 	34, // 24: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
@@ -6195,88 +6295,90 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	1,  // 30: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
 	1,  // 31: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
 	35, // 32: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	77, // 33: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	78, // 33: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
 	1,  // 34: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
 	42, // 35: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
 	1,  // 36: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	77, // 37: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	78, // 37: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
 	2,  // 38: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	76, // 39: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	77, // 40: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	77, // 39: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	78, // 40: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,  // 41: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	47, // 42: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	47, // 43: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	79, // 44: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	80, // 45: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50, // 46: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	50, // 47: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 48: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	81, // 49: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	81, // 50: volley.v1.Node.used:type_name -> volley.v1.Resources
-	78, // 51: volley.v1.Node.labels:type_name -> volley.v1.Label
-	61, // 52: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	52, // 53: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	51, // 54: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	82, // 55: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	55, // 56: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 57: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	56, // 58: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	60, // 59: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	59, // 60: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	81, // 61: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	83, // 62: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	84, // 63: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	6,  // 64: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	64, // 65: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	65, // 66: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	46, // 67: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 68: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	14, // 69: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	19, // 70: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	21, // 71: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	23, // 72: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	25, // 73: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	27, // 74: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	29, // 75: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	31, // 76: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	33, // 77: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	40, // 78: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	43, // 79: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	45, // 80: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 81: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	48, // 82: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	53, // 83: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	57, // 84: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	62, // 85: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	66, // 86: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	68, // 87: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	70, // 88: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 89: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	15, // 90: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	20, // 91: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	22, // 92: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	24, // 93: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	26, // 94: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	28, // 95: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	30, // 96: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	32, // 97: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	39, // 98: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	41, // 99: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	44, // 100: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	46, // 101: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 102: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	49, // 103: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	54, // 104: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	58, // 105: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	63, // 106: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	67, // 107: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	69, // 108: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	71, // 109: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	89, // [89:110] is the sub-list for method output_type
-	68, // [68:89] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	48, // 42: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	48, // 43: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	80, // 44: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	81, // 45: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	47, // 46: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	46, // 47: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	51, // 48: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	51, // 49: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 50: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	82, // 51: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	82, // 52: volley.v1.Node.used:type_name -> volley.v1.Resources
+	79, // 53: volley.v1.Node.labels:type_name -> volley.v1.Label
+	62, // 54: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	53, // 55: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	52, // 56: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	83, // 57: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	56, // 58: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 59: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	57, // 60: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	61, // 61: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	60, // 62: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	82, // 63: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	84, // 64: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	85, // 65: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	6,  // 66: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	65, // 67: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	66, // 68: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	46, // 69: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 70: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	14, // 71: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	19, // 72: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	21, // 73: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	23, // 74: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	25, // 75: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	27, // 76: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	29, // 77: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	31, // 78: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	33, // 79: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	40, // 80: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	43, // 81: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	45, // 82: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 83: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	49, // 84: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	54, // 85: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	58, // 86: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	63, // 87: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	67, // 88: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	69, // 89: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	71, // 90: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 91: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	15, // 92: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	20, // 93: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	22, // 94: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	24, // 95: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	26, // 96: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	28, // 97: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	30, // 98: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	32, // 99: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	39, // 100: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	41, // 101: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	44, // 102: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	46, // 103: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 104: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	50, // 105: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	55, // 106: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	59, // 107: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	64, // 108: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	68, // 109: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	70, // 110: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	72, // 111: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	91, // [91:112] is the sub-list for method output_type
+	70, // [70:91] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6290,17 +6392,17 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[40].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[52].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[41].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

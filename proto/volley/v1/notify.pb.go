@@ -409,9 +409,12 @@ type MailChannel struct {
 	To    []string               `protobuf:"bytes,1,rep,name=to,proto3" json:"to,omitempty"`
 	From  string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	// HOST:PORT.
-	Server        string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
-	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	PasswordFile  string `protobuf:"bytes,5,opt,name=password_file,json=passwordFile,proto3" json:"password_file,omitempty"`
+	Server       string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	User         string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	PasswordFile string `protobuf:"bytes,5,opt,name=password_file,json=passwordFile,proto3" json:"password_file,omitempty"`
+	// "starttls", "tls" or "none". Empty: "tls" on port 465, else "none" on
+	// loopback, else "starttls".
+	Tls           string `protobuf:"bytes,250,opt,name=tls,proto3" json:"tls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,6 +480,13 @@ func (x *MailChannel) GetUser() string {
 func (x *MailChannel) GetPasswordFile() string {
 	if x != nil {
 		return x.PasswordFile
+	}
+	return ""
+}
+
+func (x *MailChannel) GetTls() string {
+	if x != nil {
+		return x.Tls
 	}
 	return ""
 }
@@ -1142,13 +1152,14 @@ const file_volley_v1_notify_proto_rawDesc = "" +
 	"\vsecret_file\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\n" +
 	"secretFile\"/\n" +
 	"\fSlackChannel\x12\x1f\n" +
-	"\burl_file\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\aurlFile\"\xa0\x01\n" +
+	"\burl_file\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\aurlFile\"\xb9\x01\n" +
 	"\vMailChannel\x12\x14\n" +
 	"\x02to\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x02to\x12\x18\n" +
 	"\x04from\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04from\x12\x1c\n" +
 	"\x06server\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x06server\x12\x18\n" +
 	"\x04user\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\x04user\x12)\n" +
-	"\rpassword_file\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\fpasswordFile\"Q\n" +
+	"\rpassword_file\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\fpasswordFile\x12\x17\n" +
+	"\x03tls\x18\xfa\x01 \x01(\tB\x04\x80\xd3\x18\bR\x03tls\"Q\n" +
 	"\n" +
 	"SnsChannel\x12!\n" +
 	"\ttopic_arn\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\btopicArn\x12 \n" +
