@@ -1463,9 +1463,14 @@ func (x *FlowStep) GetNoReuse() bool {
 
 // StepOf names a step of a flow.
 type StepOf struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
-	Index         uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Index uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// How often the flow had been rerun.
+	Run uint32 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
+	// Not 0: it reuses only results of the job with this id, and of jobs with the same
+	// series. A step begins a new series when what it follows has run again.
+	Series        uint64 `protobuf:"varint,4,opt,name=series,proto3" json:"series,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1510,6 +1515,20 @@ func (x *StepOf) GetJob() uint64 {
 func (x *StepOf) GetIndex() uint32 {
 	if x != nil {
 		return x.Index
+	}
+	return 0
+}
+
+func (x *StepOf) GetRun() uint32 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *StepOf) GetSeries() uint64 {
+	if x != nil {
+		return x.Series
 	}
 	return 0
 }
@@ -6278,10 +6297,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x0eretry_every_ms\x18\v \x01(\x03B\x04\x80\xd3\x18\bR\fretryEveryMs\x12&\n" +
 	"\fretry_for_ms\x18\f \x01(\x03B\x04\x80\xd3\x18\bR\n" +
 	"retryForMs\x12\x1f\n" +
-	"\bno_reuse\x18\r \x01(\bB\x04\x80\xd3\x18\bR\anoReuse\"<\n" +
+	"\bno_reuse\x18\r \x01(\bB\x04\x80\xd3\x18\bR\anoReuse\"r\n" +
 	"\x06StepOf\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
-	"\x05index\x18\x02 \x01(\rB\x04\x80\xd3\x18\bR\x05index\"f\n" +
+	"\x05index\x18\x02 \x01(\rB\x04\x80\xd3\x18\bR\x05index\x12\x16\n" +
+	"\x03run\x18\x03 \x01(\rB\x04\x80\xd3\x18\bR\x03run\x12\x1c\n" +
+	"\x06series\x18\x04 \x01(\x04B\x04\x80\xd3\x18\bR\x06series\"f\n" +
 	"\x06Origin\x12$\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\n" +

@@ -91,6 +91,7 @@ type Entry struct {
 	//	*Entry_Submit
 	//	*Entry_Cancel
 	//	*Entry_Rerun
+	//	*Entry_FlowChange
 	//	*Entry_WorkerHello
 	//	*Entry_WorkerReport
 	//	*Entry_WorkerLost
@@ -212,6 +213,15 @@ func (x *Entry) GetRerun() *Rerun {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Rerun); ok {
 			return x.Rerun
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetFlowChange() *FlowChange {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_FlowChange); ok {
+			return x.FlowChange
 		}
 	}
 	return nil
@@ -683,6 +693,10 @@ type Entry_Rerun struct {
 	Rerun *Rerun `protobuf:"bytes,4,opt,name=rerun,proto3,oneof"`
 }
 
+type Entry_FlowChange struct {
+	FlowChange *FlowChange `protobuf:"bytes,220,opt,name=flow_change,json=flowChange,proto3,oneof"`
+}
+
 type Entry_WorkerHello struct {
 	WorkerHello *WorkerHello `protobuf:"bytes,5,opt,name=worker_hello,json=workerHello,proto3,oneof"`
 }
@@ -896,6 +910,8 @@ func (*Entry_Submit) isEntry_Op() {}
 func (*Entry_Cancel) isEntry_Op() {}
 
 func (*Entry_Rerun) isEntry_Op() {}
+
+func (*Entry_FlowChange) isEntry_Op() {}
 
 func (*Entry_WorkerHello) isEntry_Op() {}
 
@@ -1183,6 +1199,8 @@ type Submit struct {
 	// Dependencies with ids resolved.
 	DependsOn []*Depend `protobuf:"bytes,5,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	Reuse     []*Reuse  `protobuf:"bytes,6,rep,name=reuse,proto3" json:"reuse,omitempty"`
+	// Set for a flow.
+	FlowRun *FlowRun `protobuf:"bytes,220,opt,name=flow_run,json=flowRun,proto3" json:"flow_run,omitempty"`
 	// Not 0: the entry completes this deferred job, which keeps its id, user, key,
 	// time of creation and dependencies.
 	CompletesJob uint64 `protobuf:"varint,110,opt,name=completes_job,json=completesJob,proto3" json:"completes_job,omitempty"`
@@ -1294,6 +1312,13 @@ func (x *Submit) GetDependsOn() []*Depend {
 func (x *Submit) GetReuse() []*Reuse {
 	if x != nil {
 		return x.Reuse
+	}
+	return nil
+}
+
+func (x *Submit) GetFlowRun() *FlowRun {
+	if x != nil {
+		return x.FlowRun
 	}
 	return nil
 }
@@ -1615,9 +1640,11 @@ func (x *Cancel) GetKeepReasons() bool {
 }
 
 type Rerun struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
-	FailedOnly    bool                   `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Job        uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	FailedOnly bool                   `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
+	// Set for a flow.
+	FlowRun       *FlowRun `protobuf:"bytes,220,opt,name=flow_run,json=flowRun,proto3" json:"flow_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1664,6 +1691,13 @@ func (x *Rerun) GetFailedOnly() bool {
 		return x.FailedOnly
 	}
 	return false
+}
+
+func (x *Rerun) GetFlowRun() *FlowRun {
+	if x != nil {
+		return x.FlowRun
+	}
+	return nil
 }
 
 type WorkerHello struct {
@@ -4759,6 +4793,7 @@ type SnapshotJob struct {
 	// Runs: the part of killing that must be stopped even if it is running.
 	Stopping []uint64      `protobuf:"varint,29,rep,packed,name=stopping,proto3" json:"stopping,omitempty"`
 	Gang     *SnapshotGang `protobuf:"bytes,30,opt,name=gang,proto3" json:"gang,omitempty"`
+	FlowRun  *FlowRun      `protobuf:"bytes,220,opt,name=flow_run,json=flowRun,proto3" json:"flow_run,omitempty"`
 	// Of a sweep with multi_node, three numbers for each reused result, ascending:
 	// the task, and the point job and rank that ran it. The spec of a point job has
 	// only the job and index of its sweep_point here: the rest is its sweep's.
@@ -5051,6 +5086,13 @@ func (x *SnapshotJob) GetStopping() []uint64 {
 func (x *SnapshotJob) GetGang() *SnapshotGang {
 	if x != nil {
 		return x.Gang
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetFlowRun() *FlowRun {
+	if x != nil {
+		return x.FlowRun
 	}
 	return nil
 }
@@ -6193,15 +6235,17 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xfc\x1a\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc5\x1b\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
 	"\x06cancel\x18\x03 \x01(\v2\x19.volley.journal.v1.CancelH\x00R\x06cancel\x120\n" +
-	"\x05rerun\x18\x04 \x01(\v2\x18.volley.journal.v1.RerunH\x00R\x05rerun\x12C\n" +
+	"\x05rerun\x18\x04 \x01(\v2\x18.volley.journal.v1.RerunH\x00R\x05rerun\x12G\n" +
+	"\vflow_change\x18\xdc\x01 \x01(\v2\x1d.volley.journal.v1.FlowChangeB\x04\x80\xd3\x18\bH\x00R\n" +
+	"flowChange\x12C\n" +
 	"\fworker_hello\x18\x05 \x01(\v2\x1e.volley.journal.v1.WorkerHelloH\x00R\vworkerHello\x12F\n" +
 	"\rworker_report\x18\x06 \x01(\v2\x1f.volley.journal.v1.WorkerReportH\x00R\fworkerReport\x12@\n" +
 	"\vworker_lost\x18\a \x01(\v2\x1d.volley.journal.v1.WorkerLostH\x00R\n" +
@@ -6276,7 +6320,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x83\x06\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xc1\x06\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6285,7 +6329,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x128\n" +
 	"\n" +
 	"depends_on\x18\x05 \x03(\v2\x19.volley.journal.v1.DependR\tdependsOn\x12.\n" +
-	"\x05reuse\x18\x06 \x03(\v2\x18.volley.journal.v1.ReuseR\x05reuse\x12)\n" +
+	"\x05reuse\x18\x06 \x03(\v2\x18.volley.journal.v1.ReuseR\x05reuse\x12<\n" +
+	"\bflow_run\x18\xdc\x01 \x01(\v2\x1a.volley.journal.v1.FlowRunB\x04\x80\xd3\x18\bR\aflowRun\x12)\n" +
 	"\rcompletes_job\x18n \x01(\x04B\x04\x80\xd3\x18\bR\fcompletesJob\x12\x12\n" +
 	"\x04user\x18\a \x01(\tR\x04user\x12\x14\n" +
 	"\x05tally\x18\b \x01(\bR\x05tally\x12\x1e\n" +
@@ -6319,11 +6364,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tterminate\x18\x04 \x01(\bR\tterminate\x12\x18\n" +
 	"\x04user\x18\x05 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12'\n" +
 	"\fkeep_reasons\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\vkeepReasonsB\b\n" +
-	"\x06_index\":\n" +
+	"\x06_index\"x\n" +
 	"\x05Rerun\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x1f\n" +
 	"\vfailed_only\x18\x02 \x01(\bR\n" +
-	"failedOnly\"5\n" +
+	"failedOnly\x12<\n" +
+	"\bflow_run\x18\xdc\x01 \x01(\v2\x1a.volley.journal.v1.FlowRunB\x04\x80\xd3\x18\bR\aflowRun\"5\n" +
 	"\vWorkerHello\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\"\x82\x01\n" +
 	"\fWorkerReport\x12\x17\n" +
@@ -6556,7 +6602,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xff\r\n" +
+	"\f_deadline_ms\"\xbd\x0e\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -6597,7 +6643,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tlost_runs\x18\x1b \x01(\x04R\blostRuns\x12\x14\n" +
 	"\x05fence\x18\x1c \x01(\x04R\x05fence\x12\x1a\n" +
 	"\bstopping\x18\x1d \x03(\x04R\bstopping\x123\n" +
-	"\x04gang\x18\x1e \x01(\v2\x1f.volley.journal.v1.SnapshotGangR\x04gang\x12*\n" +
+	"\x04gang\x18\x1e \x01(\v2\x1f.volley.journal.v1.SnapshotGangR\x04gang\x12<\n" +
+	"\bflow_run\x18\xdc\x01 \x01(\v2\x1a.volley.journal.v1.FlowRunB\x04\x80\xd3\x18\bR\aflowRun\x12*\n" +
 	"\rreused_points\x18\x8c\x01 \x03(\x04B\x04\x80\xd3\x18\bR\freusedPoints\x12<\n" +
 	"\apacking\x18\x1f \x01(\v2\".volley.journal.v1.SnapshotPackingR\apacking\x12\x1c\n" +
 	"\treclaimed\x18  \x03(\x04R\treclaimed\x12\x12\n" +
@@ -6788,164 +6835,170 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotHalt)(nil),          // 55: volley.journal.v1.SnapshotHalt
 	(*SnapshotEnd)(nil),           // 56: volley.journal.v1.SnapshotEnd
 	(*ImageDelete)(nil),           // 57: volley.journal.v1.ImageDelete
-	(*StopEarly)(nil),             // 58: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 59: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 60: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 61: volley.v1.Image
-	(*v1.Share)(nil),              // 62: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 63: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 64: volley.v1.Quota
-	(*v1.Subject)(nil),            // 65: volley.v1.Subject
-	(*KeepRoom)(nil),              // 66: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 67: volley.v1.Definition
-	(*v1.Pool)(nil),               // 68: volley.v1.Pool
-	(*v1.ScheduleStatus)(nil),     // 69: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 70: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 71: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 72: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 73: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 74: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 75: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 76: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),       // 77: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 78: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 79: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 80: volley.v1.Hello
-	(*v1.Report)(nil),             // 81: volley.v1.Report
-	(*v1.Machine)(nil),            // 82: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 83: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 84: volley.v1.Queue
-	(*v1.Limit)(nil),              // 85: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 86: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 87: volley.v1.LeaseUse
-	(*Outbox)(nil),                // 88: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 89: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 90: volley.journal.v1.SnapshotPreemptions
-	(*SnapshotAddedRecords)(nil),  // 91: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 92: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 93: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 94: volley.journal.v1.SnapshotTaskMetrics
+	(*FlowChange)(nil),            // 58: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 59: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 60: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 61: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 62: volley.v1.Image
+	(*v1.Share)(nil),              // 63: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 64: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 65: volley.v1.Quota
+	(*v1.Subject)(nil),            // 66: volley.v1.Subject
+	(*KeepRoom)(nil),              // 67: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 68: volley.v1.Definition
+	(*v1.Pool)(nil),               // 69: volley.v1.Pool
+	(*v1.ScheduleStatus)(nil),     // 70: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 71: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 72: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 73: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 74: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 75: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 76: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 77: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 78: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 79: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 80: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 81: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 82: volley.v1.Hello
+	(*v1.Report)(nil),             // 83: volley.v1.Report
+	(*v1.Machine)(nil),            // 84: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 85: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 86: volley.v1.Queue
+	(*v1.Limit)(nil),              // 87: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 88: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 89: volley.v1.LeaseUse
+	(*Outbox)(nil),                // 90: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 91: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 92: volley.journal.v1.SnapshotPreemptions
+	(*SnapshotAddedRecords)(nil),  // 93: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 94: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 95: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 96: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	10,  // 4: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	11,  // 5: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	12,  // 6: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	13,  // 7: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	20,  // 8: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	36,  // 9: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	37,  // 10: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	14,  // 11: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	4,   // 12: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	16,  // 13: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	17,  // 14: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	18,  // 15: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	19,  // 16: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	21,  // 17: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	22,  // 18: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	23,  // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	25,  // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	26,  // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	58,  // 22: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	59,  // 23: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	27,  // 24: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28,  // 25: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29,  // 26: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30,  // 27: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31,  // 28: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	35,  // 29: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	15,  // 30: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 31: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 32: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	60,  // 33: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	61,  // 34: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	57,  // 35: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	62,  // 36: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	63,  // 37: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	64,  // 38: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	65,  // 39: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	66,  // 40: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	67,  // 41: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	68,  // 42: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	69,  // 43: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	70,  // 44: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	71,  // 45: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	72,  // 46: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	73,  // 47: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	74,  // 48: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	74,  // 49: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	75,  // 50: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	76,  // 51: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 52: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 53: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	77,  // 54: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	70,  // 55: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	78,  // 56: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	79,  // 57: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	80,  // 58: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	81,  // 59: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	82,  // 60: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	83,  // 61: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 62: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	84,  // 63: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	85,  // 64: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 65: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 66: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	86,  // 67: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 68: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	87,  // 69: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 70: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 71: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 72: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 73: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 74: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 75: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 76: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 77: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 78: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	88,  // 79: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	89,  // 80: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	61,  // 81: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	62,  // 82: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	63,  // 83: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	64,  // 84: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 85: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	90,  // 86: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	67,  // 87: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	68,  // 88: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	69,  // 89: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	71,  // 90: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	72,  // 91: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	73,  // 92: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	74,  // 93: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	91,  // 94: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	80,  // 95: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 96: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 97: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	92,  // 98: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	84,  // 99: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	85,  // 100: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 101: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 102: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	76,  // 103: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 104: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 105: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	51,  // 106: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 107: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 108: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	93,  // 109: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 110: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	94,  // 111: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	55,  // 112: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 113: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	114, // [114:114] is the sub-list for method output_type
-	114, // [114:114] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	58,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	10,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	11,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	12,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	13,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	20,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	36,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	37,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	14,  // 12: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	4,   // 13: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	16,  // 14: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	17,  // 15: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	18,  // 16: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	19,  // 17: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	21,  // 18: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	22,  // 19: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	23,  // 20: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	25,  // 21: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	26,  // 22: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	59,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	60,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	27,  // 25: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28,  // 26: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29,  // 27: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30,  // 28: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31,  // 29: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	35,  // 30: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	15,  // 31: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 32: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 33: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	61,  // 34: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	62,  // 35: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	57,  // 36: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	63,  // 37: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	64,  // 38: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	65,  // 39: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	66,  // 40: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	67,  // 41: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	68,  // 42: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	69,  // 43: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	70,  // 44: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	71,  // 45: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	72,  // 46: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	73,  // 47: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	74,  // 48: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	75,  // 49: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	75,  // 50: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	76,  // 51: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	77,  // 52: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 53: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 54: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	78,  // 55: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	79,  // 56: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	71,  // 57: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	80,  // 58: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	81,  // 59: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	78,  // 60: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	82,  // 61: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	83,  // 62: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	84,  // 63: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	85,  // 64: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 65: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	86,  // 66: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	87,  // 67: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 68: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 69: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	88,  // 70: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 71: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	89,  // 72: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 73: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 74: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 75: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 76: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 77: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 78: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 79: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 80: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 81: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	90,  // 82: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	91,  // 83: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	62,  // 84: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	63,  // 85: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	64,  // 86: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	65,  // 87: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 88: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	92,  // 89: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	68,  // 90: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	69,  // 91: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	70,  // 92: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	72,  // 93: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	73,  // 94: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	74,  // 95: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	75,  // 96: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	93,  // 97: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	82,  // 98: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 99: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 100: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	94,  // 101: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	86,  // 102: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	87,  // 103: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 104: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 105: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	77,  // 106: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 107: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 108: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	78,  // 109: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	51,  // 110: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 111: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 112: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	95,  // 113: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 114: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	96,  // 115: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	55,  // 116: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 117: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	118, // [118:118] is the sub-list for method output_type
+	118, // [118:118] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6954,6 +7007,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		return
 	}
 	file_volley_journal_v1_access_proto_init()
+	file_volley_journal_v1_flow_proto_init()
 	file_volley_journal_v1_grow_proto_init()
 	file_volley_journal_v1_metric_proto_init()
 	file_volley_journal_v1_notify_proto_init()
@@ -6963,6 +7017,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_Submit)(nil),
 		(*Entry_Cancel)(nil),
 		(*Entry_Rerun)(nil),
+		(*Entry_FlowChange)(nil),
 		(*Entry_WorkerHello)(nil),
 		(*Entry_WorkerReport)(nil),
 		(*Entry_WorkerLost)(nil),
