@@ -693,10 +693,9 @@ type PlanJobResponse struct {
 	// Set for a spec that is deferred. Of the other fields only live_job_id and
 	// same_work are set then.
 	Deferred *DeferredPlan `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
-	// Of a flow, in the order of its steps, which the numbers above count.
-	Steps []*StepPlan `protobuf:"bytes,220,rep,name=steps,proto3" json:"steps,omitempty"`
-	// Of a flow: what `{day}` would stand for.
-	Day           string `protobuf:"bytes,221,opt,name=day,proto3" json:"day,omitempty"`
+	// Of a flow, whose steps the numbers above count: how it would begin, without
+	// `job`. The reason of a step that is not kept says why not.
+	Flow          *GetFlowResponse `protobuf:"bytes,220,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,90 +849,11 @@ func (x *PlanJobResponse) GetDeferred() *DeferredPlan {
 	return nil
 }
 
-func (x *PlanJobResponse) GetSteps() []*StepPlan {
+func (x *PlanJobResponse) GetFlow() *GetFlowResponse {
 	if x != nil {
-		return x.Steps
+		return x.Flow
 	}
 	return nil
-}
-
-func (x *PlanJobResponse) GetDay() string {
-	if x != nil {
-		return x.Day
-	}
-	return ""
-}
-
-// StepPlan says what a submit would do with a step of a flow.
-type StepPlan struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// It keeps the outcome that it has in previous_job_id.
-	Kept bool `protobuf:"varint,2,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Flow.from, only or skip leave it out. With neither, it runs if its condition holds.
-	Skipped bool `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// For users: why it is not kept.
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StepPlan) Reset() {
-	*x = StepPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StepPlan) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StepPlan) ProtoMessage() {}
-
-func (x *StepPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StepPlan.ProtoReflect.Descriptor instead.
-func (*StepPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *StepPlan) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *StepPlan) GetKept() bool {
-	if x != nil {
-		return x.Kept
-	}
-	return false
-}
-
-func (x *StepPlan) GetSkipped() bool {
-	if x != nil {
-		return x.Skipped
-	}
-	return false
-}
-
-func (x *StepPlan) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
 }
 
 // DeferredPlan says whether a deferred spec can be finished now.
@@ -949,7 +869,7 @@ type DeferredPlan struct {
 
 func (x *DeferredPlan) Reset() {
 	*x = DeferredPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +881,7 @@ func (x *DeferredPlan) String() string {
 func (*DeferredPlan) ProtoMessage() {}
 
 func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +894,7 @@ func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredPlan.ProtoReflect.Descriptor instead.
 func (*DeferredPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DeferredPlan) GetDependsOn() []*Dependency {
@@ -1004,7 +924,7 @@ type RunReason struct {
 
 func (x *RunReason) Reset() {
 	*x = RunReason{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +936,7 @@ func (x *RunReason) String() string {
 func (*RunReason) ProtoMessage() {}
 
 func (x *RunReason) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +949,7 @@ func (x *RunReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunReason.ProtoReflect.Descriptor instead.
 func (*RunReason) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RunReason) GetFirst() uint64 {
@@ -1069,7 +989,7 @@ type RecordPlan struct {
 
 func (x *RecordPlan) Reset() {
 	*x = RecordPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1001,7 @@ func (x *RecordPlan) String() string {
 func (*RecordPlan) ProtoMessage() {}
 
 func (x *RecordPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1014,7 @@ func (x *RecordPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
 func (*RecordPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RecordPlan) GetTotal() uint64 {
@@ -1160,7 +1080,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1092,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1105,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -1237,7 +1157,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1169,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1182,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -1306,7 +1226,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1238,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1251,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -1400,7 +1320,7 @@ type ReusedTasks struct {
 
 func (x *ReusedTasks) Reset() {
 	*x = ReusedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1332,7 @@ func (x *ReusedTasks) String() string {
 func (*ReusedTasks) ProtoMessage() {}
 
 func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1345,7 @@ func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedTasks.ProtoReflect.Descriptor instead.
 func (*ReusedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReusedTasks) GetFirst() uint64 {
@@ -1478,7 +1398,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1410,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1423,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1596,7 +1516,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1528,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1541,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1754,7 +1674,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1686,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1699,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1808,7 +1728,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +1740,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +1753,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -1874,7 +1794,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1806,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +1819,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -1927,7 +1847,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +1859,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +1872,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -1978,7 +1898,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +1910,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +1923,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -2024,7 +1944,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +1956,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +1969,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2074,7 +1994,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2006,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2019,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 type TerminateJobRequest struct {
@@ -2112,7 +2032,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2044,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2057,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -2162,7 +2082,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2094,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2107,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 type RerunJobRequest struct {
@@ -2206,7 +2126,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2138,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2151,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -2278,7 +2198,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2210,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2223,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2323,7 +2243,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2255,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2268,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2366,7 +2286,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2298,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2311,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 type ReadLogsRequest struct {
@@ -2419,7 +2339,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2351,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2364,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -2513,7 +2433,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2445,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2458,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -2591,7 +2511,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2523,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2536,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -2673,7 +2593,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2605,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2618,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -2726,7 +2646,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2658,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2671,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -2782,7 +2702,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2714,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2727,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -2859,7 +2779,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2871,7 +2791,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2884,7 +2804,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2952,7 +2872,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +2884,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +2897,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -3038,7 +2958,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +2970,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +2983,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -3091,7 +3011,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3023,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3036,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -3186,7 +3106,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3118,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3131,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -3278,7 +3198,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3210,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3223,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -3338,7 +3258,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3270,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3283,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3407,7 +3327,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3339,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3352,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -3517,7 +3437,7 @@ type RootCause struct {
 
 func (x *RootCause) Reset() {
 	*x = RootCause{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3449,7 @@ func (x *RootCause) String() string {
 func (*RootCause) ProtoMessage() {}
 
 func (x *RootCause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3462,7 @@ func (x *RootCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
 func (*RootCause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RootCause) GetJobId() string {
@@ -3594,7 +3514,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3526,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3539,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3665,7 +3585,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3597,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3610,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 type ListNodesResponse struct {
@@ -3705,7 +3625,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3637,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3650,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3802,7 +3722,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3814,7 +3734,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3827,7 +3747,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetId() string {
@@ -4048,7 +3968,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4060,7 +3980,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4073,7 +3993,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -4123,7 +4043,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4055,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4068,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -4203,7 +4123,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4135,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4148,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -4248,7 +4168,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4180,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4193,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -4310,7 +4230,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4322,7 +4242,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4335,7 +4255,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -4479,7 +4399,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4411,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4424,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4597,7 +4517,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4529,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4542,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4650,7 +4570,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4582,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4595,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4730,7 +4650,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4742,7 +4662,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4755,7 +4675,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4892,7 +4812,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4904,7 +4824,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4917,7 +4837,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4984,7 +4904,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +4916,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +4929,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -5125,7 +5045,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5057,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5070,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 type GetServerInfoResponse struct {
@@ -5186,7 +5106,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5198,7 +5118,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5211,7 +5131,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -5324,7 +5244,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5256,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5269,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -5412,7 +5332,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5344,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5357,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -5485,7 +5405,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5417,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5430,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5529,7 +5449,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5461,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5474,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5575,7 +5495,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5587,7 +5507,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5600,7 +5520,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5625,7 +5545,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5637,7 +5557,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5650,7 +5570,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 type GetBlobRequest struct {
@@ -5662,7 +5582,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5594,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5607,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5706,7 +5626,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5718,7 +5638,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5731,7 +5651,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5745,7 +5665,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -5758,7 +5678,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"U\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
-	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\x86\x05\n" +
+	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\xf8\x04\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -5781,14 +5701,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05hints\x18\x0e \x03(\tR\x05hints\x12\x18\n" +
 	"\aoutputs\x18\x0f \x03(\tR\aoutputs\x12)\n" +
 	"\x10knows_provenance\x18\x10 \x01(\bR\x0fknowsProvenance\x123\n" +
-	"\bdeferred\x18n \x01(\v2\x17.volley.v1.DeferredPlanR\bdeferred\x12*\n" +
-	"\x05steps\x18\xdc\x01 \x03(\v2\x13.volley.v1.StepPlanR\x05steps\x12\x11\n" +
-	"\x03day\x18\xdd\x01 \x01(\tR\x03day\"d\n" +
-	"\bStepPlan\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kept\x18\x02 \x01(\bR\x04kept\x12\x18\n" +
-	"\askipped\x18\x03 \x01(\bR\askipped\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"}\n" +
+	"\bdeferred\x18n \x01(\v2\x17.volley.v1.DeferredPlanR\bdeferred\x12/\n" +
+	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -6298,7 +6212,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -6311,72 +6225,72 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 8: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 9: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 10: volley.v1.PlanJobResponse
-	(*StepPlan)(nil),                 // 11: volley.v1.StepPlan
-	(*DeferredPlan)(nil),             // 12: volley.v1.DeferredPlan
-	(*RunReason)(nil),                // 13: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 14: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 15: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 16: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 17: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 18: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 19: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 20: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 21: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 22: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 23: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 24: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 25: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 26: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 27: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 28: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 29: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 30: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 31: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 32: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 33: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 34: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 35: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 36: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 37: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 38: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 39: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 40: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 41: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 42: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 43: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 44: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 45: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 46: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 47: volley.v1.ExplainJobResponse
-	(*RootCause)(nil),                // 48: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 49: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 50: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 51: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 52: volley.v1.Node
-	(*DiskShortage)(nil),             // 53: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 54: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 55: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 56: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 57: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 58: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 59: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 60: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 61: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 62: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 63: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 64: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 65: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 66: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 67: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 68: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 69: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 70: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 71: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 72: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 73: volley.v1.GetBlobResponse
-	nil,                              // 74: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 75: volley.v1.JobSpec
-	(*Job)(nil),                      // 76: volley.v1.Job
+	(*DeferredPlan)(nil),             // 11: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 12: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 13: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 14: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 15: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 16: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 17: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 18: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 19: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 20: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 21: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 22: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 23: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 24: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 25: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 26: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 27: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 28: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 29: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 30: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 31: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 32: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 33: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 34: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 35: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 36: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 37: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 38: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 39: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 40: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 41: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 42: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 43: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 44: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 45: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 46: volley.v1.ExplainJobResponse
+	(*RootCause)(nil),                // 47: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 48: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 49: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 50: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 51: volley.v1.Node
+	(*DiskShortage)(nil),             // 52: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 53: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 54: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 55: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 56: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 57: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 58: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 59: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 60: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 61: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 62: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 63: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 64: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 65: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 66: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 67: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 68: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 69: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 70: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 71: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 72: volley.v1.GetBlobResponse
+	nil,                              // 73: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 74: volley.v1.JobSpec
+	(*Job)(nil),                      // 75: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 76: volley.v1.GetFlowResponse
 	(*Dependency)(nil),               // 77: volley.v1.Dependency
 	(*Child)(nil),                    // 78: volley.v1.Child
 	(JobState)(0),                    // 79: volley.v1.JobState
@@ -6389,119 +6303,119 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*MetricSeries)(nil),             // 86: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	75, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	76, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	75, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	14, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	13, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	12, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	11, // 6: volley.v1.PlanJobResponse.steps:type_name -> volley.v1.StepPlan
+	74, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	75, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	74, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	13, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	12, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	11, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	76, // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
 	77, // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	17, // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	74, // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	76, // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	16, // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	73, // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	75, // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
 	78, // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	75, // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	74, // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
 	77, // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	19, // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	18, // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	18, // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	17, // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
 	79, // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
 	80, // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,  // 18: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	76, // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	75, // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
 	79, // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
 	78, // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	76, // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	75, // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
 	1,  // 23: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	39, // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	35, // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	38, // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	34, // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
 	1,  // 26: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	37, // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	38, // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	38, // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	38, // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	36, // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	37, // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	37, // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	37, // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
 	1,  // 31: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
 	1,  // 32: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	36, // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	35, // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
 	79, // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
 	1,  // 35: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	43, // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	42, // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
 	1,  // 37: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
 	79, // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
 	2,  // 39: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
 	78, // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
 	79, // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,  // 42: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	49, // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	49, // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	48, // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	48, // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
 	81, // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
 	82, // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	48, // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	47, // 48: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	52, // 49: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	52, // 50: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	47, // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	46, // 48: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	51, // 49: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	51, // 50: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
 	4,  // 51: volley.v1.Node.state:type_name -> volley.v1.NodeState
 	83, // 52: volley.v1.Node.capacity:type_name -> volley.v1.Resources
 	83, // 53: volley.v1.Node.used:type_name -> volley.v1.Resources
 	80, // 54: volley.v1.Node.labels:type_name -> volley.v1.Label
-	63, // 55: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	54, // 56: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	53, // 57: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	62, // 55: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	53, // 56: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	52, // 57: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
 	84, // 58: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	57, // 59: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	56, // 59: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
 	5,  // 60: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	58, // 61: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	62, // 62: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	61, // 63: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	57, // 61: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	61, // 62: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	60, // 63: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
 	83, // 64: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
 	85, // 65: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
 	86, // 66: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
 	6,  // 67: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	66, // 68: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	67, // 69: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	47, // 70: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	65, // 68: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	66, // 69: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	46, // 70: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
 	7,  // 71: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	15, // 72: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	20, // 73: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	22, // 74: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	24, // 75: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	26, // 76: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	28, // 77: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	30, // 78: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	32, // 79: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	34, // 80: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	41, // 81: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	44, // 82: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	46, // 83: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	14, // 72: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	19, // 73: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	21, // 74: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	23, // 75: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	25, // 76: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	27, // 77: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	29, // 78: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	31, // 79: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	33, // 80: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	40, // 81: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	43, // 82: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	45, // 83: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
 	9,  // 84: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	50, // 85: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	55, // 86: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	59, // 87: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	64, // 88: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	68, // 89: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	70, // 90: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	72, // 91: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	49, // 85: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	54, // 86: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	58, // 87: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	63, // 88: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	67, // 89: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	69, // 90: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	71, // 91: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
 	8,  // 92: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	16, // 93: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	21, // 94: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	23, // 95: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	25, // 96: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	27, // 97: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	29, // 98: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	31, // 99: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	33, // 100: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	40, // 101: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	42, // 102: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	45, // 103: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	47, // 104: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	15, // 93: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	20, // 94: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	22, // 95: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	24, // 96: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	26, // 97: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	28, // 98: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	30, // 99: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	32, // 100: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	39, // 101: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	41, // 102: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	44, // 103: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	46, // 104: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
 	10, // 105: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	51, // 106: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	56, // 107: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	60, // 108: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	65, // 109: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	69, // 110: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	71, // 111: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	73, // 112: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	50, // 106: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	55, // 107: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	59, // 108: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	64, // 109: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	68, // 110: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	70, // 111: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	72, // 112: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
 	92, // [92:113] is the sub-list for method output_type
 	71, // [71:92] is the sub-list for method input_type
 	71, // [71:71] is the sub-list for extension type_name
@@ -6514,23 +6428,24 @@ func file_volley_v1_api_proto_init() {
 	if File_volley_v1_api_proto != nil {
 		return
 	}
+	file_volley_v1_flow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
-	file_volley_v1_api_proto_msgTypes[5].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[41].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   68,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

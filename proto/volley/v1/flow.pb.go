@@ -218,7 +218,9 @@ type StepStatus struct {
 	StartedAt int64 `protobuf:"varint,11,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	StoppedAt int64 `protobuf:"varint,12,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
 	// The time that it waits for; 0: none.
-	WaitsUntil    int64 `protobuf:"varint,13,opt,name=waits_until,json=waitsUntil,proto3" json:"waits_until,omitempty"`
+	WaitsUntil int64 `protobuf:"varint,13,opt,name=waits_until,json=waitsUntil,proto3" json:"waits_until,omitempty"`
+	// The events that it names and that have not been sent, while it waits for its condition.
+	AwaitedEvents []string `protobuf:"bytes,14,rep,name=awaited_events,json=awaitedEvents,proto3" json:"awaited_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +346,13 @@ func (x *StepStatus) GetWaitsUntil() int64 {
 	return 0
 }
 
+func (x *StepStatus) GetAwaitedEvents() []string {
+	if x != nil {
+		return x.AwaitedEvents
+	}
+	return nil
+}
+
 type SendFlowEventRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -451,7 +460,7 @@ const file_volley_v1_flow_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12+\n" +
 	"\x05steps\x18\x02 \x03(\v2\x15.volley.v1.StepStatusR\x05steps\x12\x16\n" +
 	"\x06events\x18\x03 \x03(\tR\x06events\x12\x10\n" +
-	"\x03day\x18\x04 \x01(\tR\x03day\"\xf8\x02\n" +
+	"\x03day\x18\x04 \x01(\tR\x03day\"\x9f\x03\n" +
 	"\n" +
 	"StepStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
@@ -471,7 +480,8 @@ const file_volley_v1_flow_proto_rawDesc = "" +
 	"\n" +
 	"stopped_at\x18\f \x01(\x03R\tstoppedAt\x12\x1f\n" +
 	"\vwaits_until\x18\r \x01(\x03R\n" +
-	"waitsUntil\"C\n" +
+	"waitsUntil\x12%\n" +
+	"\x0eawaited_events\x18\x0e \x03(\tR\rawaitedEvents\"C\n" +
 	"\x14SendFlowEventRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\".\n" +

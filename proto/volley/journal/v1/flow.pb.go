@@ -36,6 +36,8 @@ const (
 	// The failed tasks of its job run again.
 	StepChangeKind_STEP_CHANGE_KIND_RETRY StepChangeKind = 5
 	StepChangeKind_STEP_CHANGE_KIND_LATE  StepChangeKind = 6
+	// It takes StepRun.earlier.
+	StepChangeKind_STEP_CHANGE_KIND_KEEP StepChangeKind = 7
 )
 
 // Enum value maps for StepChangeKind.
@@ -48,6 +50,7 @@ var (
 		4: "STEP_CHANGE_KIND_FAIL",
 		5: "STEP_CHANGE_KIND_RETRY",
 		6: "STEP_CHANGE_KIND_LATE",
+		7: "STEP_CHANGE_KIND_KEEP",
 	}
 	StepChangeKind_value = map[string]int32{
 		"STEP_CHANGE_KIND_UNSPECIFIED": 0,
@@ -57,6 +60,7 @@ var (
 		"STEP_CHANGE_KIND_FAIL":        4,
 		"STEP_CHANGE_KIND_RETRY":       5,
 		"STEP_CHANGE_KIND_LATE":        6,
+		"STEP_CHANGE_KIND_KEEP":        7,
 	}
 )
 
@@ -170,22 +174,22 @@ func (x *FlowRun) GetKeepDone() bool {
 
 // StepRun is how far a step has got. Fields without a comment are as in StepStatus.
 type StepRun struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	State  v1.StepState           `protobuf:"varint,1,opt,name=state,proto3,enum=volley.v1.StepState" json:"state,omitempty"`
-	Job    uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`
-	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	Late   bool                   `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
-	// The run began with this outcome.
-	Kept       bool   `protobuf:"varint,5,opt,name=kept,proto3" json:"kept,omitempty"`
-	Tries      uint32 `protobuf:"varint,6,opt,name=tries,proto3" json:"tries,omitempty"`
-	StartedAt  int64  `protobuf:"varint,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	StoppedAt  int64  `protobuf:"varint,8,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
-	WaitsUntil int64  `protobuf:"varint,9,opt,name=waits_until,json=waitsUntil,proto3" json:"waits_until,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	State      v1.StepState           `protobuf:"varint,1,opt,name=state,proto3,enum=volley.v1.StepState" json:"state,omitempty"`
+	Job        uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`
+	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Late       bool                   `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
+	Kept       bool                   `protobuf:"varint,5,opt,name=kept,proto3" json:"kept,omitempty"`
+	Tries      uint32                 `protobuf:"varint,6,opt,name=tries,proto3" json:"tries,omitempty"`
+	StartedAt  int64                  `protobuf:"varint,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	StoppedAt  int64                  `protobuf:"varint,8,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
+	WaitsUntil int64                  `protobuf:"varint,9,opt,name=waits_until,json=waitsUntil,proto3" json:"waits_until,omitempty"`
 	// The steps whose success makes up for its failure.
 	MadeUpBy []uint32 `protobuf:"varint,10,rep,packed,name=made_up_by,json=madeUpBy,proto3" json:"made_up_by,omitempty"`
 	// The series of jobs whose results still count, see StepOf. 0: none.
 	Series uint64 `protobuf:"varint,11,opt,name=series,proto3" json:"series,omitempty"`
-	// Identifies the results that it had before this run. Empty: it had none.
+	// Identifies the results that it had before this run, if only its job can tell
+	// whether they still count: that of a map reads the records anew.
 	EarlierResults []byte `protobuf:"bytes,12,opt,name=earlier_results,json=earlierResults,proto3" json:"earlier_results,omitempty"`
 	// `from` or `only` names it.
 	Forced bool `protobuf:"varint,13,opt,name=forced,proto3" json:"forced,omitempty"`
@@ -194,7 +198,9 @@ type StepRun struct {
 	// It is skipped in place of its start, and then counts as succeeded.
 	PassedOver bool `protobuf:"varint,15,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
 	// It would have run but for `from`, `only` or `skip`, so the next run does not keep it.
-	Outdated      bool `protobuf:"varint,16,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	Outdated bool `protobuf:"varint,16,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// The outcome that it keeps unless a step that it follows turns out to have changed.
+	Earlier       *StepRun `protobuf:"bytes,17,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +345,13 @@ func (x *StepRun) GetOutdated() bool {
 		return x.Outdated
 	}
 	return false
+}
+
+func (x *StepRun) GetEarlier() *StepRun {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
 }
 
 // FlowChange is an event for a flow, or the leader's decisions on its steps. A step
@@ -491,7 +504,7 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\x05steps\x18\x02 \x03(\v2\x1a.volley.journal.v1.StepRunB\x04\x80\xd3\x18\bR\x05steps\x12\x1c\n" +
 	"\x06events\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x06events\x12+\n" +
 	"\x0eearlier_events\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\rearlierEvents\x12!\n" +
-	"\tkeep_done\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\"\xa6\x04\n" +
+	"\tkeep_done\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\"\xe2\x04\n" +
 	"\aStepRun\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.volley.v1.StepStateB\x04\x80\xd3\x18\bR\x05state\x12\x16\n" +
 	"\x03job\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1c\n" +
@@ -514,7 +527,8 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\x05fresh\x18\x0e \x01(\bB\x04\x80\xd3\x18\bR\x05fresh\x12%\n" +
 	"\vpassed_over\x18\x0f \x01(\bB\x04\x80\xd3\x18\bR\n" +
 	"passedOver\x12 \n" +
-	"\boutdated\x18\x10 \x01(\bB\x04\x80\xd3\x18\bR\boutdated\"\x93\x01\n" +
+	"\boutdated\x18\x10 \x01(\bB\x04\x80\xd3\x18\bR\boutdated\x12:\n" +
+	"\aearlier\x18\x11 \x01(\v2\x1a.volley.journal.v1.StepRunB\x04\x80\xd3\x18\bR\aearlier\"\x93\x01\n" +
 	"\n" +
 	"FlowChange\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x16\n" +
@@ -527,7 +541,7 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\x0e2!.volley.journal.v1.StepChangeKindB\x04\x80\xd3\x18\bR\x04kind\x12\x1c\n" +
 	"\x06reason\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x06reason\x12%\n" +
 	"\vwaits_until\x18\x04 \x01(\x03B\x04\x80\xd3\x18\bR\n" +
-	"waitsUntil*\xda\x01\n" +
+	"waitsUntil*\xf5\x01\n" +
 	"\x0eStepChangeKind\x12 \n" +
 	"\x1cSTEP_CHANGE_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15STEP_CHANGE_KIND_WAIT\x10\x01\x12\x19\n" +
@@ -535,7 +549,8 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\x1aSTEP_CHANGE_KIND_PASS_OVER\x10\x03\x12\x19\n" +
 	"\x15STEP_CHANGE_KIND_FAIL\x10\x04\x12\x1a\n" +
 	"\x16STEP_CHANGE_KIND_RETRY\x10\x05\x12\x19\n" +
-	"\x15STEP_CHANGE_KIND_LATE\x10\x06BBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"\x15STEP_CHANGE_KIND_LATE\x10\x06\x12\x19\n" +
+	"\x15STEP_CHANGE_KIND_KEEP\x10\aBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_flow_proto_rawDescOnce sync.Once
@@ -562,13 +577,14 @@ var file_volley_journal_v1_flow_proto_goTypes = []any{
 var file_volley_journal_v1_flow_proto_depIdxs = []int32{
 	2, // 0: volley.journal.v1.FlowRun.steps:type_name -> volley.journal.v1.StepRun
 	5, // 1: volley.journal.v1.StepRun.state:type_name -> volley.v1.StepState
-	4, // 2: volley.journal.v1.FlowChange.steps:type_name -> volley.journal.v1.StepChange
-	0, // 3: volley.journal.v1.StepChange.kind:type_name -> volley.journal.v1.StepChangeKind
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 2: volley.journal.v1.StepRun.earlier:type_name -> volley.journal.v1.StepRun
+	4, // 3: volley.journal.v1.FlowChange.steps:type_name -> volley.journal.v1.StepChange
+	0, // 4: volley.journal.v1.StepChange.kind:type_name -> volley.journal.v1.StepChangeKind
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_flow_proto_init() }
