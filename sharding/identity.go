@@ -47,7 +47,7 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	b = append(b, 'w')
 	b = appendField(b, spec.GetWorkdir())
 
-	b = appendEnv(append(b, 'e'), spec.GetEnv())
+	b = appendEnv(append(b, 'e'), IdentityEnv(spec))
 	inputs := slices.DeleteFunc(slices.Clone(spec.GetInputs()), IsEmptyDir)
 	slices.SortStableFunc(inputs, func(a, b *volleyv1.Input) int { return cmp.Compare(a.GetPath(), b.GetPath()) })
 	b = append(b, 'i')
@@ -124,6 +124,19 @@ func InputIdentity(in *volleyv1.Input) []byte {
 		return id
 	}
 	return in.GetDigest()
+}
+
+// DayVariable has the business day of a flow or of a run of a schedule, as YYYY-MM-DD.
+const DayVariable = "VOLLEY_DAY"
+
+// IdentityEnv returns the variables that are part of JobIdentity.
+func IdentityEnv(spec *volleyv1.JobSpec) []*volleyv1.EnvVar {
+	env := spec.GetEnv()
+	i := slices.IndexFunc(env, func(v *volleyv1.EnvVar) bool { return v.GetName() == DayVariable })
+	if i < 0 || spec.GetProvenance().GetDayCounts() {
+		return env
+	}
+	return slices.Concat(env[:i], env[i+1:])
 }
 
 // appendEnv sorts by name: the order of the file is not part of what the task

@@ -70,23 +70,44 @@ func BindTemplate(src string, shell bool, values map[string]string) (string, err
 	if t.parts, err = splitAtReferences(t, shell, values); err != nil {
 		return "", err
 	}
+	return bindParts(t, shell, func(name string) (string, bool) {
+		key, isReference := strings.CutPrefix(name, ReferencePrefix)
+		return values[key], isReference
+	})
+}
+
+// BindPlaceholders is BindTemplate for those placeholders of the template that have a value.
+func BindPlaceholders(src string, shell bool, values map[string]string) (string, error) {
+	t, err := ParseTemplate(src)
+	if err != nil {
+		return "", err
+	}
+	return bindParts(t, shell, func(name string) (string, bool) {
+		value, ok := values[name]
+		return value, ok
+	})
+}
+
+// bindParts returns the source of t with values in place of the names that lookup knows. It changes t.
+func bindParts(t *Template, shell bool, lookup func(name string) (string, bool)) (_ string, err error) {
 	if shell {
 		if t, err = withShellQuoting(t); err != nil {
 			return "", err
 		}
 	}
 	for i, p := range t.parts {
-		if !strings.HasPrefix(p.name, ReferencePrefix) {
-			t.parts[i].quote = verbatim // the worker formats and quotes its value
+		if _, isBound := lookup(p.name); isBound {
+			continue
 		}
+		t.parts[i].quote = verbatim // the worker formats and quotes its value
 		if p.format != nil {
 			t.parts[i].name, t.parts[i].format = p.name+FormatMark+p.format.spec, nil
 		}
 	}
 	var placeholders []int // the offsets of their names in text
 	text, err := t.Append(nil, func(dst []byte, name string) ([]byte, bool) {
-		if key, ok := strings.CutPrefix(name, ReferencePrefix); ok {
-			return append(dst, values[key]...), true
+		if value, ok := lookup(name); ok {
+			return append(dst, value...), true
 		}
 		placeholders = append(placeholders, len(dst)+1)
 		return append(dst, "{"+name+"}"...), true

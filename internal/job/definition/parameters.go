@@ -45,12 +45,12 @@ func SetOrigin(spec *volleyv1.JobSpec, id string, parameters []*volleyv1.Label) 
 // `run` has none. After an error spec is partly changed.
 func Bind(spec *volleyv1.JobSpec, values map[string]string) error {
 	SetOrigin(spec, spec.GetOrigin().GetDefinition(), List(values))
-	for _, t := range textsOf(spec) {
-		if !strings.Contains(*t.text, sharding.ReferencePrefix) {
+	for _, t := range Texts(spec) {
+		if !strings.Contains(*t.Value, sharding.ReferencePrefix) {
 			continue
 		}
 		if err := t.bind(values); err != nil {
-			return fmt.Errorf("%s: %w", t.field, err)
+			return fmt.Errorf("%s: %w", t.Field, err)
 		}
 	}
 	return nil
@@ -95,10 +95,10 @@ func Missing(spec *volleyv1.JobSpec, values map[string]string) []string {
 // sharding.References.
 func Used(spec *volleyv1.JobSpec, values map[string]string) []string {
 	var names []string
-	for _, t := range textsOf(spec) {
-		for _, r := range sharding.References(*t.text, values) {
+	for _, t := range Texts(spec) {
+		for _, r := range sharding.References(*t.Value, values) {
 			// Without a value it is part of that language, as Ref::Util is of Perl.
-			if _, hasValue := values[r.Name]; hasValue || t.kind != foreignScript {
+			if _, hasValue := values[r.Name]; hasValue || t.Kind != ForeignScript {
 				names = append(names, r.Name)
 			}
 		}
@@ -107,55 +107,58 @@ func Used(spec *volleyv1.JobSpec, values map[string]string) []string {
 	return slices.Compact(names)
 }
 
-type textKind uint8
+// TextKind says how a value has to be inserted into a Text.
+type TextKind uint8
 
+// The kinds of texts.
 const (
-	plainText textKind = iota
-	template
-	shellScript
-	// foreignScript is a `run` text for another program than a shell.
-	foreignScript
+	PlainText TextKind = iota
+	Template
+	ShellScript
+	// ForeignScript is a `run` text for another program than a shell.
+	ForeignScript
 )
 
-// specText is a string of a spec that may refer to parameters.
-type specText struct {
-	field string
-	text  *string
-	kind  textKind
+// Text is a string of a spec that may refer to parameters.
+type Text struct {
+	Field string
+	Value *string
+	Kind  TextKind
 }
 
-func (t specText) bind(values map[string]string) (err error) {
-	switch t.kind {
-	case plainText:
-		*t.text = sharding.BindText(*t.text, values)
-	case template, shellScript:
-		*t.text, err = sharding.BindTemplate(*t.text, t.kind == shellScript, values)
-	case foreignScript:
-		for _, r := range sharding.References(*t.text, values) {
+func (t Text) bind(values map[string]string) (err error) {
+	switch t.Kind {
+	case PlainText:
+		*t.Value = sharding.BindText(*t.Value, values)
+	case Template, ShellScript:
+		*t.Value, err = sharding.BindTemplate(*t.Value, t.Kind == ShellScript, values)
+	case ForeignScript:
+		for _, r := range sharding.References(*t.Value, values) {
 			if _, ok := values[r.Name]; ok {
-				return fmt.Errorf("%s cannot be quoted in a script that is not for sh: give it to a variable in `env`, and read that", (*t.text)[r.From:r.To])
+				return fmt.Errorf("%s cannot be quoted in a script that is not for sh: give it to a variable in `env`, and read that", (*t.Value)[r.From:r.To])
 			}
 		}
 	}
 	return err
 }
 
-func textsOf(spec *volleyv1.JobSpec) (texts []specText) {
+// Texts returns the commands, scripts, variables and outputs of a job and of its node groups.
+func Texts(spec *volleyv1.JobSpec) (texts []Text) {
 	addProgram := func(prefix string, command []string, run *string, env []*volleyv1.EnvVar) {
-		words := template
+		words := Template
 		if spec.GetAws() != nil {
-			words, env = plainText, nil
+			words, env = PlainText, nil
 		}
 		for i := range command {
-			texts = append(texts, specText{prefix + "command[" + strconv.Itoa(i) + "]", &command[i], words})
+			texts = append(texts, Text{prefix + "command[" + strconv.Itoa(i) + "]", &command[i], words})
 		}
 		if script, _ := sharding.ScriptOf(*run); script.Shell { // the coordinator refuses a bad #! line
-			texts = append(texts, specText{prefix + "run", run, shellScript})
+			texts = append(texts, Text{prefix + "run", run, ShellScript})
 		} else {
-			texts = append(texts, specText{prefix + "run", run, foreignScript})
+			texts = append(texts, Text{prefix + "run", run, ForeignScript})
 		}
 		for _, v := range env {
-			texts = append(texts, specText{prefix + "env." + v.GetName(), &v.Value, template})
+			texts = append(texts, Text{prefix + "env." + v.GetName(), &v.Value, Template})
 		}
 	}
 	addProgram("", spec.GetCommand(), &spec.Run, spec.GetEnv())
@@ -163,9 +166,9 @@ func textsOf(spec *volleyv1.JobSpec) (texts []specText) {
 		addProgram(sharding.GroupField(i), g.GetCommand(), &g.Run, g.GetEnv())
 	}
 	if o := spec.GetOutputs(); o != nil {
-		texts = append(texts, specText{"outputs.to", &o.To, template})
+		texts = append(texts, Text{"outputs.to", &o.To, Template})
 		for i := range o.GetFiles() {
-			texts = append(texts, specText{"outputs.files[" + strconv.Itoa(i) + "]", &o.Files[i], template})
+			texts = append(texts, Text{"outputs.files[" + strconv.Itoa(i) + "]", &o.Files[i], Template})
 		}
 	}
 	return texts

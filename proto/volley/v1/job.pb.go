@@ -4361,7 +4361,16 @@ type DeferredRecords struct {
 	// The variables of `env` that have no placeholders, whatever their braces.
 	LiteralEnv []string `protobuf:"bytes,8,rep,name=literal_env,json=literalEnv,proto3" json:"literal_env,omitempty"`
 	// When the submitter began to read, in Unix milliseconds.
-	ReadAt        int64 `protobuf:"varint,9,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
+	ReadAt int64 `protobuf:"varint,9,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
+	// It is of a step or a schedule, so its provenance is recorded again with the records.
+	Stored bool `protobuf:"varint,190,opt,name=stored,proto3" json:"stored,omitempty"`
+	// Without records the job succeeds.
+	MayBeEmpty bool `protobuf:"varint,191,opt,name=may_be_empty,json=mayBeEmpty,proto3" json:"may_be_empty,omitempty"`
+	// What is left to bind once the columns are known, since their names win.
+	Late *LateValues `protobuf:"bytes,192,opt,name=late,proto3" json:"late,omitempty"`
+	// Set in a completion that has found no records. The job then stays deferred,
+	// has no tasks, and succeeds with this as its status reason.
+	WhyEmpty      string `protobuf:"bytes,193,opt,name=why_empty,json=whyEmpty,proto3" json:"why_empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4459,6 +4468,89 @@ func (x *DeferredRecords) GetReadAt() int64 {
 	return 0
 }
 
+func (x *DeferredRecords) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
+func (x *DeferredRecords) GetMayBeEmpty() bool {
+	if x != nil {
+		return x.MayBeEmpty
+	}
+	return false
+}
+
+func (x *DeferredRecords) GetLate() *LateValues {
+	if x != nil {
+		return x.Late
+	}
+	return nil
+}
+
+func (x *DeferredRecords) GetWhyEmpty() string {
+	if x != nil {
+		return x.WhyEmpty
+	}
+	return ""
+}
+
+// LateValues are the values of `{day}` and `{STEP.KEY}`.
+type LateValues struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of all steps that placeholders name.
+	Steps []string `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Sorted by key.
+	Values        []*Label `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LateValues) Reset() {
+	*x = LateValues{}
+	mi := &file_volley_v1_job_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LateValues) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LateValues) ProtoMessage() {}
+
+func (x *LateValues) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
+func (*LateValues) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *LateValues) GetSteps() []string {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *LateValues) GetValues() []*Label {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Metric is what `show` ranks by: a number of this name that the tasks
 // report.
 type Metric struct {
@@ -4475,7 +4567,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4579,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4592,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Metric) GetName() string {
@@ -4565,7 +4657,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4669,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4682,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Input) GetPath() string {
@@ -4690,7 +4782,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4702,7 +4794,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4715,7 +4807,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -4760,7 +4852,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4864,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +4877,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -4940,7 +5032,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5044,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5057,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Job) GetId() string {
@@ -5299,7 +5391,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5403,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5416,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -5393,7 +5485,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5497,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5510,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -5463,7 +5555,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +5567,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +5580,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -5529,7 +5621,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5633,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5646,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -5601,7 +5693,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5705,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5718,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -5749,7 +5841,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5761,7 +5853,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5774,7 +5866,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -5904,7 +5996,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5916,7 +6008,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5929,7 +6021,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6079,7 +6171,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +6183,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +6196,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -6146,7 +6238,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6250,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6263,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -6521,7 +6613,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bDeferred\x12\x1a\n" +
 	"\x05reuse\x18\x01 \x01(\bB\x04\x80\xd3\x18\bR\x05reuse\x12!\n" +
 	"\tkeep_done\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\x12:\n" +
-	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\"\x81\x03\n" +
+	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\"\x9f\x04\n" +
 	"\x0fDeferredRecords\x122\n" +
 	"\x06format\x18\x01 \x01(\x0e2\x14.volley.v1.MapFormatB\x04\x80\xd3\x18\bR\x06format\x12!\n" +
 	"\tno_header\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bnoHeader\x12'\n" +
@@ -6535,8 +6627,17 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x0fsidecar_endings\x18\a \x03(\tB\x04\x80\xd3\x18\bR\x0esidecarEndings\x12%\n" +
 	"\vliteral_env\x18\b \x03(\tB\x04\x80\xd3\x18\bR\n" +
 	"literalEnv\x12\x1d\n" +
-	"\aread_at\x18\t \x01(\x03B\x04\x80\xd3\x18\bR\x06readAtB\r\n" +
-	"\v_partitions\"b\n" +
+	"\aread_at\x18\t \x01(\x03B\x04\x80\xd3\x18\bR\x06readAt\x12\x1d\n" +
+	"\x06stored\x18\xbe\x01 \x01(\bB\x04\x80\xd3\x18\bR\x06stored\x12'\n" +
+	"\fmay_be_empty\x18\xbf\x01 \x01(\bB\x04\x80\xd3\x18\bR\n" +
+	"mayBeEmpty\x120\n" +
+	"\x04late\x18\xc0\x01 \x01(\v2\x15.volley.v1.LateValuesB\x04\x80\xd3\x18\bR\x04late\x12\"\n" +
+	"\twhy_empty\x18\xc1\x01 \x01(\tB\x04\x80\xd3\x18\bR\bwhyEmptyB\r\n" +
+	"\v_partitions\"X\n" +
+	"\n" +
+	"LateValues\x12\x1a\n" +
+	"\x05steps\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05steps\x12.\n" +
+	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"b\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\x12\x1f\n" +
@@ -6807,7 +6908,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -6858,37 +6959,38 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Dependency)(nil),       // 46: volley.v1.Dependency
 	(*Deferred)(nil),         // 47: volley.v1.Deferred
 	(*DeferredRecords)(nil),  // 48: volley.v1.DeferredRecords
-	(*Metric)(nil),           // 49: volley.v1.Metric
-	(*Input)(nil),            // 50: volley.v1.Input
-	(*ProjectLayout)(nil),    // 51: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 52: volley.v1.Counts
-	(*Job)(nil),              // 53: volley.v1.Job
-	(*RecordCounts)(nil),     // 54: volley.v1.RecordCounts
-	(*Money)(nil),            // 55: volley.v1.Money
-	(*Interruptions)(nil),    // 56: volley.v1.Interruptions
-	(*Best)(nil),             // 57: volley.v1.Best
-	(*Attempt)(nil),          // 58: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 59: volley.v1.GpuUsage
-	(*Child)(nil),            // 60: volley.v1.Child
-	(*Saved)(nil),            // 61: volley.v1.Saved
-	(*Saving)(nil),           // 62: volley.v1.Saving
-	(*ResultTable)(nil),      // 63: volley.v1.ResultTable
-	(*Companion)(nil),        // 64: volley.v1.Companion
-	(*JobInputs)(nil),        // 65: volley.v1.JobInputs
-	(*Outputs)(nil),          // 66: volley.v1.Outputs
-	(*LimitUse)(nil),         // 67: volley.v1.LimitUse
-	(*Container)(nil),        // 68: volley.v1.Container
-	(*Tag)(nil),              // 69: volley.v1.Tag
-	(*Provenance)(nil),       // 70: volley.v1.Provenance
-	(*StopRule)(nil),         // 71: volley.v1.StopRule
-	(*Firing)(nil),           // 72: volley.v1.Firing
-	(*Notify)(nil),           // 73: volley.v1.Notify
-	(*BusinessCalendar)(nil), // 74: volley.v1.BusinessCalendar
-	(*Submitter)(nil),        // 75: volley.v1.Submitter
-	(*Grow)(nil),             // 76: volley.v1.Grow
-	(*ImageWait)(nil),        // 77: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 78: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 79: volley.v1.EarlyStop
+	(*LateValues)(nil),       // 49: volley.v1.LateValues
+	(*Metric)(nil),           // 50: volley.v1.Metric
+	(*Input)(nil),            // 51: volley.v1.Input
+	(*ProjectLayout)(nil),    // 52: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 53: volley.v1.Counts
+	(*Job)(nil),              // 54: volley.v1.Job
+	(*RecordCounts)(nil),     // 55: volley.v1.RecordCounts
+	(*Money)(nil),            // 56: volley.v1.Money
+	(*Interruptions)(nil),    // 57: volley.v1.Interruptions
+	(*Best)(nil),             // 58: volley.v1.Best
+	(*Attempt)(nil),          // 59: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 60: volley.v1.GpuUsage
+	(*Child)(nil),            // 61: volley.v1.Child
+	(*Saved)(nil),            // 62: volley.v1.Saved
+	(*Saving)(nil),           // 63: volley.v1.Saving
+	(*ResultTable)(nil),      // 64: volley.v1.ResultTable
+	(*Companion)(nil),        // 65: volley.v1.Companion
+	(*JobInputs)(nil),        // 66: volley.v1.JobInputs
+	(*Outputs)(nil),          // 67: volley.v1.Outputs
+	(*LimitUse)(nil),         // 68: volley.v1.LimitUse
+	(*Container)(nil),        // 69: volley.v1.Container
+	(*Tag)(nil),              // 70: volley.v1.Tag
+	(*Provenance)(nil),       // 71: volley.v1.Provenance
+	(*StopRule)(nil),         // 72: volley.v1.StopRule
+	(*Firing)(nil),           // 73: volley.v1.Firing
+	(*Notify)(nil),           // 74: volley.v1.Notify
+	(*BusinessCalendar)(nil), // 75: volley.v1.BusinessCalendar
+	(*Submitter)(nil),        // 76: volley.v1.Submitter
+	(*Grow)(nil),             // 77: volley.v1.Grow
+	(*ImageWait)(nil),        // 78: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 79: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 80: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -6898,34 +7000,34 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	44, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
 	46, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	47, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	49, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	63, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	64, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	51, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	50, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	65, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	66, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	50, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	64, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	65, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	52, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	51, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	66, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	67, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	27, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	67, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	68, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	20, // 19: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	18, // 20: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19, // 21: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	68, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	69, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
 	15, // 23: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	69, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	70, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	16, // 25: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	70, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	71, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	71, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	72, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
 	12, // 28: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
 	14, // 29: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	72, // 30: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	73, // 31: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	73, // 30: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	74, // 31: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
 	13, // 32: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	74, // 33: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	75, // 34: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	75, // 33: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	76, // 34: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
 	11, // 35: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
 	27, // 36: volley.v1.Origin.parameters:type_name -> volley.v1.Label
 	27, // 37: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
@@ -6954,7 +7056,7 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	40, // 60: volley.v1.Map.shard:type_name -> volley.v1.Shard
 	37, // 61: volley.v1.Map.data:type_name -> volley.v1.DataSet
 	6,  // 62: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	76, // 63: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	77, // 63: volley.v1.Map.grow:type_name -> volley.v1.Grow
 	38, // 64: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
 	38, // 65: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
 	39, // 66: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
@@ -6964,30 +7066,32 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	8,  // 70: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
 	48, // 71: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
 	5,  // 72: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	9,  // 73: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 74: volley.v1.Job.state:type_name -> volley.v1.JobState
-	52, // 75: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27, // 76: volley.v1.Job.labels:type_name -> volley.v1.Label
-	57, // 77: volley.v1.Job.best:type_name -> volley.v1.Best
-	49, // 78: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	56, // 79: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	55, // 80: volley.v1.Job.cost:type_name -> volley.v1.Money
-	54, // 81: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	77, // 82: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	69, // 83: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	59, // 84: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 85: volley.v1.Child.state:type_name -> volley.v1.JobState
-	58, // 86: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	78, // 87: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	62, // 88: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	61, // 89: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	79, // 90: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 91: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	49, // 73: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27, // 74: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,  // 75: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 76: volley.v1.Job.state:type_name -> volley.v1.JobState
+	53, // 77: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27, // 78: volley.v1.Job.labels:type_name -> volley.v1.Label
+	58, // 79: volley.v1.Job.best:type_name -> volley.v1.Best
+	50, // 80: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	57, // 81: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	56, // 82: volley.v1.Job.cost:type_name -> volley.v1.Money
+	55, // 83: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	78, // 84: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	70, // 85: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	60, // 86: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 87: volley.v1.Child.state:type_name -> volley.v1.JobState
+	59, // 88: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	79, // 89: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	63, // 90: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	62, // 91: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	80, // 92: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 93: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7031,17 +7135,17 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_TargetMs)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[47].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[48].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[49].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[51].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -62,8 +62,10 @@ type Provenance struct {
 	// With it: when the newest file of the records was written. 0: they are in no
 	// local file, or name files that are not watched.
 	RecordsChangedAt int64 `protobuf:"varint,111,opt,name=records_changed_at,json=recordsChangedAt,proto3" json:"records_changed_at,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// VOLLEY_DAY in JobSpec.env is part of the identity of a point.
+	DayCounts     bool `protobuf:"varint,190,opt,name=day_counts,json=dayCounts,proto3" json:"day_counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Provenance) Reset() {
@@ -192,6 +194,13 @@ func (x *Provenance) GetRecordsChangedAt() int64 {
 		return x.RecordsChangedAt
 	}
 	return 0
+}
+
+func (x *Provenance) GetDayCounts() bool {
+	if x != nil {
+		return x.DayCounts
+	}
+	return false
 }
 
 // WatchedPath is the state of a file, of a folder with all in it, or of the
@@ -381,7 +390,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb3\x04\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xd9\x04\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -400,7 +409,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\aoutputs\x18\v \x03(\tB\x04\x80\xd3\x18\bR\aoutputs\x125\n" +
 	"\bupstream\x18\f \x03(\v2\x13.volley.v1.UpstreamB\x04\x80\xd3\x18\bR\bupstream\x120\n" +
 	"\x11records_are_final\x18n \x01(\bB\x04\x80\xd3\x18\bR\x0frecordsAreFinal\x122\n" +
-	"\x12records_changed_at\x18o \x01(\x03B\x04\x80\xd3\x18\bR\x10recordsChangedAt\"\xf6\x02\n" +
+	"\x12records_changed_at\x18o \x01(\x03B\x04\x80\xd3\x18\bR\x10recordsChangedAt\x12$\n" +
+	"\n" +
+	"day_counts\x18\xbe\x01 \x01(\bB\x04\x80\xd3\x18\bR\tdayCounts\"\xf6\x02\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +

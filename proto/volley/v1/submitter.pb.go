@@ -28,7 +28,10 @@ type Submitter struct {
 	User   string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Groups []string               `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Empty: the caller had no certificate.
-	Role          string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	// Of that certificate, to notice its revocation. The time is in Unix milliseconds.
+	Serial        string `protobuf:"bytes,4,opt,name=serial,proto3" json:"serial,omitempty"`
+	IssuedAt      int64  `protobuf:"varint,5,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,15 +87,31 @@ func (x *Submitter) GetRole() string {
 	return ""
 }
 
+func (x *Submitter) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *Submitter) GetIssuedAt() int64 {
+	if x != nil {
+		return x.IssuedAt
+	}
+	return 0
+}
+
 var File_volley_v1_submitter_proto protoreflect.FileDescriptor
 
 const file_volley_v1_submitter_proto_rawDesc = "" +
 	"\n" +
-	"\x19volley/v1/submitter.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"]\n" +
+	"\x19volley/v1/submitter.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x9e\x01\n" +
 	"\tSubmitter\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04user\x12\x1c\n" +
 	"\x06groups\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\x06groups\x12\x18\n" +
-	"\x04role\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x04roleB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x04role\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x04role\x12\x1c\n" +
+	"\x06serial\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\x06serial\x12!\n" +
+	"\tissued_at\x18\x05 \x01(\x03B\x04\x80\xd3\x18\bR\bissuedAtB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_submitter_proto_rawDescOnce sync.Once
