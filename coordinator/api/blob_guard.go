@@ -125,6 +125,9 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 			digests = append(digests, in.GetDigest())
 		}
 	}
+	for _, step := range spec.GetFlow().GetSteps() {
+		digests = append(digests, blobsOfJob(step.GetSpec())...)
+	}
 	return append(digests, layerBlobs(spec.GetContainer().GetImage())...)
 }
 

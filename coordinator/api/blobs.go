@@ -336,7 +336,11 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 					for _, f := range jobspec.JobInputFiles(j.Spec) {
 						named[string(f.GetDigest())] = true
 					}
-					for _, digest := range layerBlobs(j.Spec.GetContainer().GetImage()) {
+					others := layerBlobs(j.Spec.GetContainer().GetImage())
+					if j.Spec.GetFlow() != nil {
+						others = blobsOfJob(j.Spec)
+					}
+					for _, digest := range others {
 						named[string(digest)] = true
 					}
 					jobresults.AddResultBlobs(named, j)

@@ -268,7 +268,7 @@ func (jd *jobDescriber) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at
 
 // withoutSecrets returns the spec for responses: its secrets have names only.
 func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	if len(spec.GetSecrets()) == 0 {
+	if len(secretsOf(spec)) == 0 {
 		return spec
 	}
 	// Not a clone: a spec may have a manifest of megabytes.
@@ -278,7 +278,10 @@ func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 		m.Set(f, v)
 		return true
 	})
-	out.Secrets = nil
+	out.Secrets, out.Flow = nil, proto.CloneOf(spec.GetFlow())
+	for _, step := range out.GetFlow().GetSteps() {
+		step.Spec = withoutSecrets(step.GetSpec())
+	}
 	for _, v := range spec.GetSecrets() {
 		out.Secrets = append(out.Secrets, &volleyv1.Secret{Name: v.GetName()})
 	}

@@ -3,21 +3,25 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -124,6 +128,14 @@ func (s *submitter) admit(ctx context.Context, who request.Caller, job *submissi
 		job.op, job.response, job.err = s.prepareCompletion(ctx, who, job.req)
 		return
 	}
+	if job.err = checkClientSpec(job.req.GetSpec()); job.err == nil {
+		s.admitNew(ctx, who, job)
+	}
+}
+
+// admitNew is admit for a job that does not complete another.
+func (s *submitter) admitNew(ctx context.Context, who request.Caller, job *submission) {
+	key := job.req.GetIdempotencyKey()
 	// The state recognizes a repeated call by itself. Looking first costs a wait for the disk, which
 	// pays only if it may save a comparison with earlier jobs.
 	if job.req.GetReuse() {
@@ -202,19 +214,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		return nil, err
 	}
 	defer p.Close()
-	if spec.Queue == "" {
-		spec.Queue = builtin.Queue
-	}
-	if err := who.ChooseGroup(spec); err != nil {
-		return nil, err
-	}
-	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
-		return nil, err
-	}
-	if err := jobspec.OpenAndCheckDataSet(ctx, p, s.blobs); err != nil {
-		return nil, err
-	}
-	if err := s.checkRequestLimits(ctx, spec); err != nil {
+	if err := s.checkForCaller(ctx, who, p); err != nil {
 		return nil, err
 	}
 	if err := checkSharedPath(ctx, s.engine, s.workers, spec); err != nil {
@@ -265,6 +265,101 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	return op, nil
 }
 
+// checkForCaller chooses the queue and group of a valid spec, and checks the blobs, limits and steps that it names.
+func (s *submitter) checkForCaller(ctx context.Context, who request.Caller, p *points.Points) error {
+	spec := p.Spec
+	if spec.Queue == "" {
+		spec.Queue = builtin.Queue
+	}
+	if err := who.ChooseGroup(spec); err != nil {
+		return err
+	}
+	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
+		return err
+	}
+	if err := jobspec.OpenAndCheckDataSet(ctx, p, s.blobs); err != nil {
+		return err
+	}
+	if spec.GetFlow() != nil {
+		spec.Flow.Submitter = submitterOf(ctx, who)
+		return s.checkSteps(ctx, who, spec.GetFlow().GetSteps())
+	}
+	return s.checkRequestLimits(ctx, spec)
+}
+
+func (s *submitter) checkSteps(ctx context.Context, who request.Caller, steps []*volleyv1.FlowStep) error {
+	names := make([]string, len(steps))
+	for i, step := range steps {
+		names[i] = step.GetName()
+	}
+	for _, step := range steps {
+		if err := s.checkSample(ctx, who, step.GetSpec(), names); err != nil {
+			return status.Errorf(status.Code(err), "steps.%s: %s", step.GetName(), status.Convert(err).Message())
+		}
+	}
+	return nil
+}
+
+// checkSample checks a job that is made of a spec with late names. The jobs that it names need not exist yet.
+func (s *submitter) checkSample(ctx context.Context, who request.Caller, stored *volleyv1.JobSpec, steps []string) error {
+	if stored == nil {
+		return request.Invalid("spec is missing")
+	}
+	spec, err := binding.BindSamples(stored, steps...)
+	if err != nil {
+		return request.Invalid("%v", err)
+	}
+	if err := cmp.Or(checkClientSpec(spec), s.aws.completeSpec(ctx, spec)); err != nil {
+		return err
+	}
+	p, err := jobspec.Check(spec)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	if err := s.checkForCaller(ctx, who, p); err != nil {
+		return err
+	}
+	var refusal error
+	err = s.engine.View(ctx, func(st *state.State) { refusal = who.CheckMayUseQueue(st, spec) })
+	return cmp.Or(request.ToStatus(err), refusal)
+}
+
+// CheckStored checks a spec that is stored now and submitted later, replicates its blobs, and seals its secrets in
+// place. It returns the caller, for SubmitStored.
+func (s *submitter) CheckStored(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Submitter, error) {
+	who, err := request.CallerOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkSample(ctx, who, spec, nil); err != nil {
+		return nil, err
+	}
+	return submitterOf(ctx, who), s.encryptSecrets(spec)
+}
+
+// SubmitStored is SubmitJob in the name of by, for a stored spec that has been bound. It does not change req. amend,
+// which may be nil, adds to the journal entry.
+func (s *submitter) SubmitStored(ctx context.Context, by *volleyv1.Submitter, req *volleyv1.SubmitJobRequest, amend func(*journalv1.Submit)) (*volleyv1.SubmitJobResponse, error) {
+	ctx, err := actAs(ctx, s.engine, by)
+	if err != nil {
+		return nil, err
+	}
+	who, jobs := request.RightsOf(ctx), []submission{{req: proto.CloneOf(req)}}
+	who.User = by.GetUser()
+	job := &jobs[0]
+	if err := s.decryptSecrets(job.req.GetSpec()); err != nil {
+		return nil, err
+	}
+	s.blobs.guard.allowBlobs(who, blobsOfJob(req.GetSpec())...) // checked when it was stored, perhaps by another leader
+	s.admitNew(ctx, who, job)
+	if job.op != nil && amend != nil {
+		amend(job.op)
+	}
+	s.journalAll(ctx, who, jobs)
+	return job.response, job.err
+}
+
 // prepareCompletion is prepareEntry for a request that completes a deferred job. For a job that is complete
 // already, it returns the response instead.
 func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, *volleyv1.SubmitJobResponse, error) {
@@ -280,6 +375,7 @@ func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, r
 		return nil, nil, request.Invalid("spec is missing")
 	}
 	spec.Name, spec.Queue, spec.Group, spec.Priority, spec.Placement = old.GetName(), old.GetQueue(), old.GetGroup(), old.GetPriority(), old.GetPlacement()
+	spec.StepOf, spec.Firing, spec.Notify, spec.Flow = old.GetStepOf(), old.GetFiring(), old.GetNotify(), nil
 	spec.DependsOn, spec.Secrets = job.dependencies, nil // by now a name may mean a newer job
 	op, err := s.prepareEntry(ctx, who, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: old.GetDeferred().GetReuse(), KeepDone: old.GetDeferred().GetKeepDone()})
 	if err != nil {
@@ -422,15 +518,30 @@ func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSp
 // encryptSecrets encrypts the secrets of a job that is about to be journaled, and removes their
 // values.
 func (s *submitter) encryptSecrets(spec *volleyv1.JobSpec) error {
-	if len(spec.GetSecrets()) > 0 && s.secrets == nil {
-		return status.Error(codes.FailedPrecondition, "this coordinator cannot store secrets")
-	}
-	for _, v := range spec.GetSecrets() {
+	for _, v := range secretsOf(spec) {
+		if s.secrets == nil {
+			return status.Error(codes.FailedPrecondition, "this coordinator cannot store secrets")
+		}
 		sealed, err := s.secrets.Seal(v.GetName(), v.GetValue())
 		if err != nil {
 			return status.Error(codes.Internal, err.Error())
 		}
 		v.Value, v.Sealed = "", sealed
+	}
+	return nil
+}
+
+// decryptSecrets undoes encryptSecrets, so that a stored spec passes the checks of a new one.
+func (s *submitter) decryptSecrets(spec *volleyv1.JobSpec) error {
+	for _, v := range secretsOf(spec) {
+		if len(v.GetSealed()) == 0 || s.secrets == nil {
+			continue
+		}
+		value, err := s.secrets.Open(v.GetName(), v.GetSealed())
+		if err != nil {
+			return status.Error(codes.FailedPrecondition, err.Error())
+		}
+		v.Value, v.Sealed = value, nil
 	}
 	return nil
 }

@@ -50,6 +50,11 @@ func FromContext(ctx context.Context) (Caller, bool) {
 	return c.caller, true
 }
 
+// WithIdentity returns a context for what the coordinator does by itself in somebody's name.
+func WithIdentity(ctx context.Context, id pki.Identity) context.Context {
+	return context.WithValue(ctx, contextKey{}, &callState{caller: Caller{Identity: id, Local: id.Role == ""}})
+}
+
 const (
 	authorization   = "authorization"
 	bearer          = "Bearer "

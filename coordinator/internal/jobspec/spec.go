@@ -171,7 +171,7 @@ func checkVariable(field string, n int, name string) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "=\x00"):
 		return request.Invalid("%s[%d] %q is not the name of an environment variable: it is empty, or has an '=' or a NUL byte", field, n, request.Clip(name))
-	case strings.HasPrefix(name, "VOLLEY_") && !limitVariableRE.MatchString(name):
+	case strings.HasPrefix(name, "VOLLEY_") && name != sharding.DayVariable && !limitVariableRE.MatchString(name):
 		return request.Invalid("%s[%d] %s: names that begin with VOLLEY_ are set by volley itself: choose another", field, n, request.Clip(name))
 	}
 	return nil

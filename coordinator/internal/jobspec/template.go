@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/job/binding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -22,6 +23,8 @@ type templateNames struct {
 	// isMap allows mapNames. shared is set if a task has many records, so that
 	// the fields of a single record are undefined.
 	isMap, shared bool
+	// hasLateDay allows {day}, which is bound when the records are read.
+	hasLateDay bool
 }
 
 // Placeholders other than parameters. Workers fill them in.
@@ -51,7 +54,7 @@ func templateNamesOf(spec *volleyv1.JobSpec, p *points.Points) templateNames {
 		return n
 	}
 	if points.LacksRecords(spec) {
-		n.open = true
+		n.open, n.hasLateDay = true, spec.GetDeferred().GetRecords().GetLate() != nil
 		return n
 	}
 	list, closed := p.Manifest.Params()
@@ -165,7 +168,7 @@ func (n templateNames) check(field, template string, parse func(string) (*shardi
 // whyUnusable says why templates cannot use a name; "" if they can.
 func (n templateNames) whyUnusable(name string) string {
 	switch {
-	case slices.Contains(builtinNames, name), n.isMap && slices.Contains(mapNames, name):
+	case slices.Contains(builtinNames, name), n.isMap && slices.Contains(mapNames, name), n.hasLateDay && name == binding.Day:
 		return ""
 	case slices.Contains(mapNames, name) && !slices.Contains(n.params, name):
 		return "is for maps, and this job has no map"

@@ -68,10 +68,10 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	}
 	out = append(out, containerDifferences(now.GetContainer(), before.Spec.GetContainer(), since)...)
 	env := map[string]string{}
-	for _, e := range before.Spec.GetEnv() {
+	for _, e := range sharding.IdentityEnv(before.Spec) {
 		env[e.GetName()] = e.GetValue()
 	}
-	for _, e := range now.GetEnv() {
+	for _, e := range sharding.IdentityEnv(now) {
 		switch v, ok := env[e.GetName()]; {
 		case !ok:
 			out = append(out, fmt.Sprintf("env %s is new %s", e.GetName(), since))
@@ -80,7 +80,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		}
 		delete(env, e.GetName())
 	}
-	for _, e := range before.Spec.GetEnv() {
+	for _, e := range sharding.IdentityEnv(before.Spec) {
 		if _, ok := env[e.GetName()]; ok {
 			out = append(out, fmt.Sprintf("env %s was removed %s", e.GetName(), since))
 		}

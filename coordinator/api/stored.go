@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// submitterOf returns what is stored of the caller, who is that of ctx.
+func submitterOf(ctx context.Context, who request.Caller) *volleyv1.Submitter {
+	by := &volleyv1.Submitter{User: who.User}
+	if c, _ := auth.FromContext(ctx); who.Certified {
+		by.Groups, by.Role, by.Serial, by.IssuedAt = c.Groups, string(c.Role), c.Serial, c.Issued.UnixMilli()
+	}
+	return by
+}
+
+// actAs returns a context with those rights of a submitter that they still have.
+func actAs(ctx context.Context, eng Engine, by *volleyv1.Submitter) (context.Context, error) {
+	id := pki.Identity{Role: pki.Role(by.GetRole()), Name: by.GetUser(), Serial: by.GetSerial(), Issued: time.UnixMilli(by.GetIssuedAt())}
+	if id.Role == "" {
+		return auth.WithIdentity(ctx, id), nil
+	}
+	var known *state.Identity
+	isRevoked := false
+	err := eng.View(ctx, func(st *state.State) {
+		known = st.Access().Identity(state.IdentityName{Role: by.GetRole(), Name: by.GetUser()})
+		isRevoked = wasRevoked(st, id) || known != nil && st.Access().SerialRevoked(known.Serial)
+	})
+	switch {
+	case err != nil:
+		return nil, request.ToStatus(err)
+	case isRevoked:
+		return nil, status.Errorf(codes.PermissionDenied, "the certificate of its owner, %s, was revoked: submit the job file again", id.Name)
+	case known == nil:
+		return nil, status.Errorf(codes.PermissionDenied, "its owner, %s, has no certificate any more, and has to log in again", id.Name)
+	}
+	id.Groups = slices.DeleteFunc(slices.Clone(by.GetGroups()), func(group string) bool { return !slices.Contains(known.Groups, group) })
+	return auth.WithIdentity(ctx, id), nil
+}
+
+// checkClientSpec refuses what only the coordinator may say of a job.
+func checkClientSpec(spec *volleyv1.JobSpec) error {
+	if spec.GetStepOf() != nil || spec.GetFiring() != nil || spec.GetFlow().GetSubmitter() != nil {
+		return request.Invalid("step_of, firing and flow.submitter are set by the coordinator only")
+	}
+	return nil
+}
+
+// secretsOf returns the secrets of a job and of its steps.
+func secretsOf(spec *volleyv1.JobSpec) []*volleyv1.Secret {
+	secrets := slices.Clip(spec.GetSecrets())
+	for _, step := range spec.GetFlow().GetSteps() {
+		secrets = append(secrets, secretsOf(step.GetSpec())...)
+	}
+	return secrets
+}
