@@ -82,6 +82,7 @@ type Client struct {
 	nodes        volleyv1.NodeServiceClient
 	queues       volleyv1.QueueServiceClient
 	pools        volleyv1.PoolServiceClient
+	receivers    volleyv1.NotifyServiceClient
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
@@ -117,6 +118,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.nodes = volleyv1.NewNodeServiceClient(conn)
 	c.queues = volleyv1.NewQueueServiceClient(conn)
 	c.pools = volleyv1.NewPoolServiceClient(conn)
+	c.receivers = volleyv1.NewNotifyServiceClient(conn)
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
@@ -1168,6 +1170,30 @@ func (c *Client) PutPool(ctx context.Context, p *volleyv1.Pool, fields ...string
 // call would not find them.
 func (c *Client) DeletePool(ctx context.Context, name string) error {
 	_, err := call(ctx, c, "remove pool "+name, c.pools.DeletePool, &volleyv1.DeletePoolRequest{Name: name})
+	return err
+}
+
+// Receivers lists the receivers of notifications, sorted by name.
+func (c *Client) Receivers(ctx context.Context) ([]*volleyv1.ReceiverStatus, error) {
+	r, err := call(ctx, c, "list receivers", c.receivers.ListReceivers, &volleyv1.ListReceiversRequest{})
+	return r.GetReceivers(), err
+}
+
+// PutReceiver creates a receiver, or replaces the one of its name.
+func (c *Client) PutReceiver(ctx context.Context, receiver *volleyv1.Receiver) (replaced bool, err error) {
+	r, err := call(ctx, c, "create receiver", c.receivers.PutReceiver, &volleyv1.PutReceiverRequest{Receiver: receiver})
+	return r.GetReplaced(), err
+}
+
+// TestReceiver has the coordinator send one message, and returns its id once it is delivered.
+func (c *Client) TestReceiver(ctx context.Context, name string) (string, error) {
+	r, err := call(ctx, c, "", c.receivers.TestReceiver, &volleyv1.TestReceiverRequest{Name: name})
+	return r.GetNotificationId(), err
+}
+
+// DeleteReceiver deletes a receiver and the messages that wait for it.
+func (c *Client) DeleteReceiver(ctx context.Context, name string) error {
+	_, err := call(ctx, c, "", c.receivers.DeleteReceiver, &volleyv1.DeleteReceiverRequest{Name: name})
 	return err
 }
 

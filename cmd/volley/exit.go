@@ -58,6 +58,7 @@ var exitStatuses = func() map[string][]int {
 		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
 		"pool": ofJob, "pool ls": asks, "pool show": ofJob, "pool set": asks, "pool rm": ofJob,
+		"notify": ofJob, "notify create": asks, "notify ls": asks, "notify test": ofJob, "notify rm": ofJob,
 		"share": ofJob, "share ls": asks, "share set": asks, "share rm": ofJob, "share import": asks,
 		"quota": ofJob, "quota ls": asks, "quota set": asks, "quota rm": ofJob, "cluster": asks, "cluster show": asks, "cluster set": asks,
 		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob,
