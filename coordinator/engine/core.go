@@ -416,7 +416,7 @@ func (c *Core) entryTime(now time.Time) int64 { return max(now.UnixMilli(), c.st
 // addsWork reports whether the entry is refused while the disk is nearly full. All others concern
 // existing work, and free space in the end.
 func addsWork(e *journalv1.Entry) bool {
-	return e.GetSubmit() != nil || e.GetRerun() != nil || e.GetDefinitionRegister() != nil
+	return e.GetSubmit() != nil || e.GetRerun() != nil || e.GetDefinitionRegister() != nil || e.GetSchedulePut() != nil
 }
 
 func (c *Core) checkSpace() error {

@@ -38,6 +38,7 @@ type Frozen struct {
 	access   *journalv1.SnapshotAccess // nil: nothing
 
 	definitions iter.Seq[*journalv1.SnapshotFrame]
+	schedules   []*volleyv1.ScheduleStatus
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
 	faultinject faultHooks
@@ -135,6 +136,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	for _, s := range SortSchedules(f.schedules) {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Schedule{Schedule: s}}); err != nil {
+			return err
+		}
+	}
 	for m := range f.definitions {
 		if err := put(m); err != nil {
 			return err
@@ -224,6 +230,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.definitions.restorePurged(m.PurgedDefinition)
 		case *journalv1.SnapshotFrame_JobTags:
 			err = readJobTags(job, m.JobTags)
+		case *journalv1.SnapshotFrame_Schedule:
+			s.schedules.store(m.Schedule)
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -86,6 +86,7 @@ type State struct {
 	points    pointJobs
 
 	preemptions Preemptions
+	schedules   ScheduleTable
 }
 
 // New returns the state of an empty cluster.
@@ -93,6 +94,7 @@ func New() *State {
 	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
 	s.aws = newAwsTable()
 	s.definitions = newDefinitions()
+	s.schedules = newScheduleTable(&s.step, &s.lifecycle)
 	s.pools = newPoolTable(s.queues, &s.workers)
 	s.workers.pools, s.quotas.pools = &s.pools, &s.pools
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
@@ -195,6 +197,9 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		s.clusterID = op.Init.GetClusterId()
 		return Result{}, nil
 	case *journalv1.Entry_Submit:
+		if op.Submit.GetFiring() != nil {
+			return s.schedules.submitRun(op.Submit)
+		}
 		return s.lifecycle.submit(op.Submit)
 	case *journalv1.Entry_Cancel:
 		return s.lifecycle.cancel(op.Cancel)
@@ -252,6 +257,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return Result{}, s.definitions.purge(op.DefinitionsPurge)
 	case *journalv1.Entry_TagsChange:
 		return changeTags(s, op.TagsChange)
+	case *journalv1.Entry_SchedulePut:
+		return Result{}, s.schedules.put(op.SchedulePut)
+	case *journalv1.Entry_ScheduleChange:
+		return Result{}, s.schedules.change(op.ScheduleChange)
 	case *journalv1.Entry_ImagePut:
 		existed, err := s.images.put(op.ImagePut)
 		return Result{Existed: existed}, err
@@ -598,6 +607,7 @@ func (s *State) Freeze() *Frozen {
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
 	f.preemptions = s.preemptions.snapshot()
+	f.schedules = s.schedules.All()
 	f.aws = s.aws.snapshot()
 	f.definitions = s.definitions.snapshot()
 	s.results.outputsMoved = 0
@@ -610,7 +620,7 @@ func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
-		s.definitions.check, s.points.check,
+		s.definitions.check, s.schedules.check, s.points.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.pools.check(s.leases.byID) },
@@ -640,6 +650,9 @@ func (s *State) Aws() *AwsTable { return &s.aws }
 
 // Definitions are the job definitions.
 func (s *State) Definitions() *Definitions { return &s.definitions }
+
+// Schedules has the jobs that are submitted at given times.
+func (s *State) Schedules() *ScheduleTable { return &s.schedules }
 
 // Limits are the cluster-wide limits.
 func (s *State) Limits() *Limits { return &s.limits }
