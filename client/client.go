@@ -88,6 +88,7 @@ type Client struct {
 	images       volleyv1.ImageServiceClient
 	outputs      volleyv1.OutputServiceClient
 	definitions  volleyv1.DefinitionServiceClient
+	schedules    volleyv1.ScheduleServiceClient
 	tags         volleyv1.TagServiceClient
 	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
@@ -124,6 +125,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.images = volleyv1.NewImageServiceClient(conn)
 	c.outputs = volleyv1.NewOutputServiceClient(conn)
 	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
+	c.schedules = volleyv1.NewScheduleServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
 	c.histories = volleyv1.NewHistoryServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
@@ -431,6 +433,60 @@ func (c *Client) Definitions(ctx context.Context, req *volleyv1.ListDefinitionsR
 func (c *Client) DeregisterDefinition(ctx context.Context, id string) error {
 	_, err := c.definitions.DeregisterDefinition(ctx, &volleyv1.DeregisterDefinitionRequest{Definition: id})
 	return c.wrapDefinitionError(ctx, "", err)
+}
+
+// PutSchedule stores the files that the coordinator does not have, and then creates or replaces a schedule. One that
+// is paused stays so. files and blobs are as in a Submission.
+func (c *Client) PutSchedule(ctx context.Context, s *volleyv1.Schedule, files []string, blobs []Blob) (*volleyv1.PutScheduleResponse, error) {
+	if err := c.upload(ctx, s.GetSpec(), files); err != nil {
+		return nil, err
+	}
+	if err := c.uploadBlobs(ctx, blobs); err != nil {
+		return nil, err
+	}
+	r, err := callSchedules(ctx, c, c.schedules.PutSchedule, &volleyv1.PutScheduleRequest{Schedule: s, KeepPaused: true})
+	return r, explainInvalidUTF8("create schedule", s.GetSpec(), err)
+}
+
+// Schedule returns the caller's schedule NAME, or USER/NAME.
+func (c *Client) Schedule(ctx context.Context, name string) (*volleyv1.ScheduleStatus, error) {
+	r, err := callSchedules(ctx, c, c.schedules.GetSchedule, &volleyv1.GetScheduleRequest{Name: name})
+	return r.GetStatus(), err
+}
+
+// Schedules lists the schedules of all users, without their jobs.
+func (c *Client) Schedules(ctx context.Context) (list []*volleyv1.ScheduleStatus, _ error) {
+	for req := (&volleyv1.ListSchedulesRequest{}); ; {
+		r, err := callSchedules(ctx, c, c.schedules.ListSchedules, req)
+		list, req.PageToken = append(list, r.GetSchedules()...), r.GetNextPageToken()
+		if req.PageToken == "" {
+			return list, err
+		}
+	}
+}
+
+// HoldsSchedules reports whether the coordinator lets no schedule fire, because it runs only as long as a command.
+func (c *Client) HoldsSchedules(ctx context.Context) (bool, error) {
+	r, err := callSchedules(ctx, c, c.schedules.ListSchedules, &volleyv1.ListSchedulesRequest{PageSize: 1})
+	return r.GetHeld(), err
+}
+
+// PauseSchedule pauses or resumes a schedule.
+func (c *Client) PauseSchedule(ctx context.Context, name string, paused bool) (*volleyv1.ScheduleStatus, error) {
+	r, err := callSchedules(ctx, c, c.schedules.PauseSchedule, &volleyv1.PauseScheduleRequest{Name: name, Paused: paused})
+	return r.GetStatus(), err
+}
+
+// RunSchedule makes runs outside the timetable. It is never retried: that could make them twice.
+func (c *Client) RunSchedule(ctx context.Context, req *volleyv1.RunScheduleRequest) ([]*volleyv1.ScheduleRun, error) {
+	r, err := callSchedules(ctx, c, c.schedules.RunSchedule, req)
+	return r.GetRuns(), err
+}
+
+// DeleteSchedule removes a schedule. Its jobs run on.
+func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
+	_, err := callSchedules(ctx, c, c.schedules.DeleteSchedule, &volleyv1.DeleteScheduleRequest{Name: name})
+	return err
 }
 
 // ChangeTags removes and adds tags of a resource, and returns all that it has then.

@@ -63,6 +63,8 @@ type Config struct {
 	Gossip *Gossip
 	// Cluster makes this one of several coordinators. Nil: it runs standalone.
 	Cluster *Cluster
+	// HoldSchedules keeps schedules from firing, in a coordinator that runs only as long as a command.
+	HoldSchedules bool
 	// WorkerLease, ReconnectGrace, ProbeGrace, ReturnGrace, KeepAge and KeepJobs:
 	// see engine.Options.
 	WorkerLease    time.Duration

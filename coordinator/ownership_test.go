@@ -257,6 +257,7 @@ var otherCalls = strings.Fields(`
 	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit Permit ListImages PullImage LoadImage RemoveImage
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
+	PutSchedule GetSchedule ListSchedules PauseSchedule RunSchedule DeleteSchedule
 	ListPools PutPool DeletePool
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)

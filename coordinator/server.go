@@ -230,6 +230,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Engine, a.Events = s.engine, e.Events
 	a.LeadingSince = s.engine.LeadingSince
 	a.Histories = s.dispatch.Histories()
+	a.HoldSchedules = c.HoldSchedules
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{

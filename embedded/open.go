@@ -82,6 +82,8 @@ type Config struct {
 
 	// Own are the jobs of this command, whose tasks end with it. Needs Supervisor. Nil: all jobs.
 	Own *OwnJobs
+	// FireSchedules lets schedules fire while this process owns the directory.
+	FireSchedules bool
 
 	// KeepAge and KeepJobs are how long, and how many, jobs are kept after their end. Default:
 	// that of engine.Options.

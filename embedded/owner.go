@@ -44,7 +44,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	}
 	srv, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
-		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs,
+		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
 	})
 	if err != nil {
 		return nil, &Error{What: "the coordinator cannot start", Err: err}

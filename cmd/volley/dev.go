@@ -25,7 +25,7 @@ func newDevCommand(a *app) *cobra.Command {
 		Short: "Run a coordinator and a worker for this directory",
 		Long: `Run a coordinator and a worker in one process until SIGINT, SIGTERM or SIGHUP, with
 the state in .volley. Commands in this directory and below find it automatically;
-others need its address.`,
+others need its address. Schedules fire while it runs.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runDev(cmd.Context(), a, listen, jobs, fake, keep, ended, http)
@@ -88,7 +88,7 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	}
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, StoredLogs: storedLogs(a.getenv, ""), Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
-		Dir: dir, Worker: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
+		Dir: dir, Worker: true, FireSchedules: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
 		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
 	})
 	if err != nil {

@@ -299,19 +299,26 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 // jobsPerView is how many jobs one view reads.
 const jobsPerView = 256
 
-// Referenced returns the digests that the jobs, active definitions and loaded images in this
+// Referenced returns the digests that the jobs, schedules, active definitions and loaded images in this
 // coordinator's state reference. The blobs of a job that is submitted meanwhile are safe, because
 // the submit has just marked them as used. Outputs are left to jobresults.AddOutputFiles.
 func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	var ids []uint64
 	var loaded []*volleyv1.Image
 	var definitions []*volleyv1.Definition
+	var schedules []*volleyv1.ScheduleStatus
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		ids, loaded, definitions = st.JobIDs(), st.LoadedImages(), st.Definitions().WithFiles()
+		schedules = st.Schedules().All()
 	}); err != nil {
 		return nil, err
 	}
 	named := map[string]bool{}
+	for _, stored := range schedules {
+		for _, digest := range blobsOfJob(stored.GetSchedule().GetSpec()) {
+			named[string(digest)] = true
+		}
+	}
 	for _, d := range definitions {
 		for _, digest := range blobsOfJob(d.GetSpec()) {
 			named[string(digest)] = true

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/schedules"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -90,6 +91,10 @@ type Config struct {
 	// Secrets encrypts the secrets of jobs. If it is nil, jobs with secrets are
 	// rejected.
 	Secrets *secret.Keeper
+	// AwsSpec makes the job of a schedule that is a rule of EventBridge. May be nil.
+	AwsSpec schedules.AwsSpecFunc
+	// HoldSchedules keeps schedules from firing. They can be changed, and run by hand.
+	HoldSchedules bool
 }
 
 // Server assembles the gRPC services for clients. It is safe for concurrent
@@ -112,6 +117,7 @@ type Server struct {
 	events  *eventService
 
 	definitions *definitionService
+	schedules   *scheduleService
 	histories   *historyService
 	tags        *tagService
 	aws         *awsService
@@ -194,6 +200,10 @@ func New(c Config) *Server {
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
 	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
+	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
+	if !c.HoldSchedules {
+		s.drivers = append(s.drivers, s.schedules.driver)
+	}
 	return s
 }
 
@@ -214,6 +224,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 		volleyv1.RegisterEventServiceServer(r, s.events)
 	}
 	volleyv1.RegisterDefinitionServiceServer(r, s.definitions)
+	volleyv1.RegisterScheduleServiceServer(r, s.schedules)
 	volleyv1.RegisterHistoryServiceServer(r, s.histories)
 	volleyv1.RegisterTagServiceServer(r, s.tags)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)

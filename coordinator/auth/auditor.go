@@ -160,6 +160,14 @@ func auditObject(m any) string {
 		return "definition " + m.GetDefinition().GetName()
 	case *volleyv1.RegisterDefinitionResponse:
 		return fmt.Sprintf("revision %d", m.GetDefinition().GetRevision())
+	case *volleyv1.PutScheduleRequest:
+		return "schedule " + truncate(m.GetSchedule().GetName())
+	case *volleyv1.PauseScheduleRequest:
+		return fmt.Sprintf("schedule %s paused=%t", truncate(m.GetName()), m.GetPaused())
+	case *volleyv1.RunScheduleRequest:
+		return truncate(fmt.Sprintf("schedule %s day=%s from=%s until=%s stop=%t dry_run=%t", m.GetName(), m.GetDay(), m.GetFrom(), m.GetUntil(), m.GetStop(), m.GetDryRun()))
+	case *volleyv1.DeleteScheduleRequest:
+		return "schedule " + truncate(m.GetName())
 	case *volleyv1.DeregisterDefinitionRequest:
 		return "definition " + m.GetDefinition()
 	case *volleyv1.ChangeTagsRequest:

@@ -111,6 +111,13 @@ var accessRules = map[string]accessRule{
 	volleyv1.DefinitionService_ListDefinitions_FullMethodName:      {minRole: pki.Viewer},
 	volleyv1.DefinitionService_RegisterDefinition_FullMethodName:   {minRole: pki.Submitter, writes: true},
 	volleyv1.DefinitionService_DeregisterDefinition_FullMethodName: {minRole: pki.Submitter, writes: true},
+
+	volleyv1.ScheduleService_GetSchedule_FullMethodName:    {minRole: pki.Viewer},
+	volleyv1.ScheduleService_ListSchedules_FullMethodName:  {minRole: pki.Viewer},
+	volleyv1.ScheduleService_PutSchedule_FullMethodName:    {minRole: pki.Submitter, writes: true},
+	volleyv1.ScheduleService_PauseSchedule_FullMethodName:  {minRole: pki.Submitter, writes: true},
+	volleyv1.ScheduleService_RunSchedule_FullMethodName:    {minRole: pki.Submitter, writes: true},
+	volleyv1.ScheduleService_DeleteSchedule_FullMethodName: {minRole: pki.Submitter, writes: true},
 	// For jobs and definitions; package api asks more for other resources.
 	volleyv1.TagService_ChangeTags_FullMethodName: {minRole: pki.Submitter, writes: true},
 

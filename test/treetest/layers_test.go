@@ -178,6 +178,12 @@ var layers = []layer{
 		},
 		reason: "it reads the rows of running jobs, and serves no call",
 	},
+	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
+	{
+		folder: "coordinator/internal/schedules",
+		allow:  []string{"proto", "internal", "coordinator/state", "coordinator/internal/request", "coordinator/internal/reconcile"},
+		reason: "it decides firings, and submits their jobs through an interface",
+	},
 	{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
@@ -200,7 +206,7 @@ var layers = []layer{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing", "coordinator/internal/grower",
+			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/schedules",
 			"coordinator/internal/livehistory",
 			"coordinator/auth",
 		},

@@ -22,7 +22,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ScheduleChange changes a schedule that exists. Its fields apply in their order.
+// ScheduleChange changes a schedule that exists. Of the fields after `revision`,
+// at most one is set besides `runs`.
 type ScheduleChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`

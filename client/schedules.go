@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/cluster/credential"
+)
+
+// callSchedules is call for ScheduleService, whose names depend on the user.
+func callSchedules[Req, Resp any](ctx context.Context, c *Client, method func(context.Context, *Req, ...grpc.CallOption) (*Resp, error), req *Req) (*Resp, error) {
+	r, err := method(credential.WithUser(ctx), req)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, &Error{Kind: Refused, Msg: "the coordinator is too old for schedules: upgrade it"}
+	}
+	return r, c.wrap(ctx, "", err)
+}

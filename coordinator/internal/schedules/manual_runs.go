@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package schedules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/calendar"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const maxBackfillDays = 3660
+
+// DecideRequest returns the change that a user asks for, or its refusal. s comes from ScheduleTable.Copy.
+func DecideRequest(s *volleyv1.ScheduleStatus, req *volleyv1.RunScheduleRequest, now time.Time) (*journalv1.ScheduleChange, error) {
+	switch {
+	case req.GetUntil() != "" && req.GetFrom() == "":
+		return nil, request.Invalid("until needs from, the first day of the backfill")
+	case req.GetDay() != "" && req.GetFrom() != "", req.GetStop() && req.GetDay()+req.GetFrom() != "":
+		return nil, request.Invalid("day, from and stop exclude each other")
+	case req.GetStop():
+		change := newChange(s)
+		change.Stop = true
+		return change, nil
+	}
+	timetable, err := calendar.Compile(s.GetSchedule().GetTimetable())
+	if err != nil {
+		return nil, refusal(s, "%v", err)
+	}
+	day, err := calendar.ParseDay(cmp.Or(req.GetDay(), req.GetUntil(), timetable.Calendar().DayOf(now).String()))
+	if err != nil {
+		return nil, request.Invalid("%v", err)
+	}
+	if req.GetFrom() == "" {
+		return decideManualRun(s, calendar.Run{Time: now, Day: day})
+	}
+	from, err := calendar.ParseDay(req.GetFrom())
+	if err != nil {
+		return nil, request.Invalid("from: %v", err)
+	}
+	runs, err := backfillRuns(timetable, from, day, now)
+	switch {
+	case err != nil:
+		return nil, request.Invalid("backfill from %s until %s: %v", from, day, err)
+	case slices.ContainsFunc(s.Queued, isBackfill), len(s.Queued)+len(runs) > state.MaxQueuedRuns:
+		return nil, refuseForQueue(s)
+	}
+	return newChange(s, runs...), nil
+}
+
+func decideManualRun(s *volleyv1.ScheduleStatus, at calendar.Run) (*journalv1.ScheduleChange, error) {
+	run := newRun(at, queued)
+	run.Cause = volleyv1.RunCause_RUN_CAUSE_MANUAL
+	change := decideOverlap(s, run)
+	switch {
+	case run.Outcome == skipped:
+		return nil, refusal(s, "its job %d has not ended: wait for it, cancel it, or write `overlap: queue`", s.Active[0].GetJob())
+	case len(s.Queued) == state.MaxQueuedRuns:
+		return nil, refuseForQueue(s)
+	}
+	return change, nil
+}
+
+func backfillRuns(timetable *calendar.Timetable, from, until calendar.Day, now time.Time) (runs []*volleyv1.ScheduleRun, _ error) {
+	if from > until || until-from >= maxBackfillDays {
+		return nil, fmt.Errorf("want 1 to %d days, the earlier one first", maxBackfillDays)
+	}
+	for day := from; day <= until; day++ {
+		times, err := timetable.RunsOn(day)
+		if err != nil {
+			return nil, err
+		}
+		for _, at := range times {
+			if !at.Time.After(now) {
+				run := newRun(at, queued)
+				run.Cause = volleyv1.RunCause_RUN_CAUSE_BACKFILL
+				runs = append(runs, run)
+			}
+		}
+		if len(runs) > state.MaxQueuedRuns {
+			return nil, fmt.Errorf("at most %d runs are allowed, and there are more by %s", state.MaxQueuedRuns, day)
+		}
+	}
+	if len(runs) == 0 {
+		return nil, fmt.Errorf("the schedule (%s) has no past run on these days; --day runs it for any day", timetable)
+	}
+	return runs, nil
+}
+
+func refuseForQueue(s *volleyv1.ScheduleStatus) error {
+	return refusal(s, "earlier runs are still queued (%d): wait for them, or drop them with --stop", len(s.Queued))
+}
+
+func refusal(s *volleyv1.ScheduleStatus, format string, args ...any) error {
+	return status.Errorf(codes.FailedPrecondition, "schedule %s: %s", s.GetSchedule().GetName(), fmt.Sprintf(format, args...))
+}
