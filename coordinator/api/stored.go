@@ -26,7 +26,8 @@ func submitterOf(ctx context.Context, who request.Caller) *volleyv1.Submitter {
 	return by
 }
 
-// actAs returns a context with those rights of a submitter that they still have.
+// actAs returns a context with those rights of a submitter that they still have. That the certificate expires takes
+// none: a schedule has to run while its owner is away.
 func actAs(ctx context.Context, eng Engine, by *volleyv1.Submitter) (context.Context, error) {
 	id := pki.Identity{Role: pki.Role(by.GetRole()), Name: by.GetUser(), Serial: by.GetSerial(), Issued: time.UnixMilli(by.GetIssuedAt())}
 	if id.Role == "" {
@@ -43,10 +44,8 @@ func actAs(ctx context.Context, eng Engine, by *volleyv1.Submitter) (context.Con
 		return nil, request.ToStatus(err)
 	case isRevoked:
 		return nil, status.Errorf(codes.PermissionDenied, "the certificate of its owner, %s, was revoked: submit the job file again", id.Name)
-	case known == nil:
-		return nil, status.Errorf(codes.PermissionDenied, "its owner, %s, has no certificate any more, and has to log in again", id.Name)
 	}
-	id.Groups = slices.DeleteFunc(slices.Clone(by.GetGroups()), func(group string) bool { return !slices.Contains(known.Groups, group) })
+	id.Groups = slices.DeleteFunc(slices.Clone(by.GetGroups()), func(group string) bool { return known != nil && !slices.Contains(known.Groups, group) })
 	return auth.WithIdentity(ctx, id), nil
 }
 
