@@ -26,6 +26,8 @@ type Error struct {
 	// Offset is the byte offset inside Value of an expression or template;
 	// -1 otherwise.
 	Offset int
+	// NoRecords says that the data of a map is valid, but empty: no file matches, or a table has no rows.
+	NoRecords bool
 }
 
 // Error returns one line: path, value, message, and the position inside an

@@ -110,7 +110,7 @@ func SearchFiles(ctx context.Context, dir, over string) (Found, error) {
 		if slashed := strings.ReplaceAll(over, `\`, "/"); slashed != over {
 			return bad("no file matches; a backslash does not separate directories: write %s", slashed)
 		}
-		return bad("no file matches this pattern in %s", dir)
+		return Found{}, &Error{Path: "map.over", Value: over, Msg: "no file matches this pattern in " + dir, Offset: -1, NoRecords: true}
 	}
 	return Found{w.files, true, w.deadLinks}, nil
 }

@@ -402,6 +402,9 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 
 // sizeText is the size of a job with this many tasks, in the unit of planText.
 func sizeText(spec *volleyv1.JobSpec, tasks uint64) string {
+	if spec.GetDeferred().GetRecords().GetWhyEmpty() != "" {
+		return "no records"
+	}
 	if spec.GetDeferred().GetRecords() != nil {
 		return "its records are read when its dependencies have ended"
 	}

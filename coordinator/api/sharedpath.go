@@ -30,7 +30,7 @@ const (
 func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *volleyv1.JobSpec) error {
 	path := spec.GetSpace().GetMap().GetData().GetSharedPath()
 	// Only the commands of a .volley directory set base_env, and its workers are on their machine.
-	if path == "" || len(spec.GetBaseEnv()) > 0 {
+	if path == "" || len(spec.GetBaseEnv()) > 0 || spec.GetDeferred().GetRecords().GetStored() { // the file of then may be gone
 		return nil
 	}
 	type answer struct {

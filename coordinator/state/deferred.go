@@ -25,12 +25,16 @@ func checkDeferredDependency(op *journalv1.Submit, d *journalv1.Depend, dep *Job
 
 // checkCompletion is what an entry that completes the deferred job j needs beside checkSubmit.
 func checkCompletion(jobs *jobTable, j *Job, op *journalv1.Submit) error {
+	size := op.GetSize()
+	if op.GetSpec().GetDeferred().GetRecords().GetWhyEmpty() != "" {
+		size = 0
+	}
 	switch spec := op.GetSpec(); {
 	case !j.Live() || j.failed > 0:
 		return fmt.Errorf("%w: job %d has failed or was cancelled", ErrConflict, j.ID)
 	case j.UnsatisfiedDependencies() > 0:
 		return fmt.Errorf("%w: job %d still waits for its dependencies", ErrConflict, j.ID)
-	case spec.GetDeferred() != nil:
+	case spec.GetDeferred() != nil && size > 0:
 		return fmt.Errorf("%w: the spec that completes job %d is deferred itself", ErrInvalid, j.ID)
 	case spec.GetName() != j.Name(), spec.GetQueue() != j.Spec.GetQueue(), spec.GetGroup() != j.Spec.GetGroup(),
 		op.GetArray() != j.Array, (spec.GetMultiNode() == nil) != (j.Spec.GetMultiNode() == nil):
@@ -42,9 +46,9 @@ func checkCompletion(jobs *jobTable, j *Job, op *journalv1.Submit) error {
 			continue
 		}
 		for _, d := range dependent.depends {
-			if d.GetJob() == j.ID && (d.GetType() == nToN && op.GetSize() != j.Size || d.GetIndex() >= op.GetSize()) {
+			if d.GetJob() == j.ID && (d.GetType() == nToN && size != j.Size || d.Index != nil && d.GetIndex() >= size) {
 				return fmt.Errorf("%w: it has %d tasks now, and job %d depends on single ones of the %d that it had at its submit: submit both again",
-					ErrConflict, op.GetSize(), id, j.Size)
+					ErrConflict, size, id, j.Size)
 			}
 		}
 	}

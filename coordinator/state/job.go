@@ -100,6 +100,9 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 		reusesDetails: op.GetReusesDetails(),
 	}
+	if j.whyEmpty() != "" {
+		j.Size = 0
+	}
 	j.points = newSweepPoints(spec)
 	if m := spec.GetMultiNode(); sharding.TasksAreRanks(spec) {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
@@ -375,8 +378,11 @@ func (j *Job) Satisfies(d *journalv1.Depend) bool {
 	return ok
 }
 
+// whyEmpty is set for a map that has found no records, which is the only job without tasks.
+func (j *Job) whyEmpty() string { return j.Spec.GetDeferred().GetRecords().GetWhyEmpty() }
+
 // IsDeferred reports whether the job's spec and size have yet to be replaced, see volleyv1.Deferred.
-func (j *Job) IsDeferred() bool { return j.Spec.GetDeferred() != nil }
+func (j *Job) IsDeferred() bool { return j.Spec.GetDeferred() != nil && j.Size > 0 }
 
 // UnsatisfiedDependencies is how many whole-job dependencies are not yet satisfied.
 func (j *Job) UnsatisfiedDependencies() int {
@@ -1048,6 +1054,8 @@ func (j *Job) statusReason() string {
 		return j.cancelReason
 	case j.companionError != "":
 		return j.companionError
+	case j.Size == 0:
+		return j.whyEmpty()
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency
 	case j.Array && j.failed > 0:

@@ -929,7 +929,7 @@ func (lc *jobLifecycle) check() error {
 }
 
 func (lc *jobLifecycle) checkJob(j *Job) error {
-	if j.Size == 0 || j.Size > maxSize {
+	if j.Size == 0 && j.whyEmpty() == "" || j.Size > maxSize {
 		return fmt.Errorf("size %d", j.Size)
 	}
 	if !subset(j.stopping, j.killing) {

@@ -25,6 +25,9 @@ func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*v
 			return nil, err
 		}
 	}
+	if j.Spec.GetDeferred().GetRecords().GetWhyEmpty() != "" {
+		return warnings, nil
+	}
 	if err := chooseInputs(ctx, c, j.Spec, dependencies); err != nil {
 		return nil, err
 	}
@@ -87,7 +90,8 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	// Only the commands of a .volley directory set base_env, and its workers are on their machine.
 	if spec.GetDeferred().GetRecords() != nil && len(spec.GetBaseEnv()) == 0 {
 		if why := jobfile.WhyKeepRecords(ctx, spec); why != "" {
-			spec.Deferred.Records, m.Warnings = nil, []string{"the records are those of the submit: " + render.Clean(why)}
+			jobfile.KeepRecords(ctx, spec)
+			m.Warnings = []string{"the records are those of the submit: " + render.Clean(why)}
 		}
 	}
 	warnings, err := finishSpec(ctx, c, j, d.GetDependsOn())

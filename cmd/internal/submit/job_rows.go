@@ -53,7 +53,7 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 		return "", err
 	case !client.Terminal(job.GetState()) || after.GetJob().GetStoppedAt() != job.GetStoppedAt():
 		return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("map.over: job %s (%s) is being run again: repeat this one when it has ended", id, job.GetName())}
-	case count == 0:
+	case count == 0 && job.GetSize() > 0: // else it had nothing to do
 		return "", &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("map.over: job %s (%s) has no rows: nothing in it has succeeded", id, job.GetName())}
 	}
 	return f.Name(), errors.Join(w.Flush(), f.Close())

@@ -28,6 +28,8 @@ type Options struct {
 	// Reuse reuses earlier results, unless the job file forbids it. KeepDone does so in any case, and even if the
 	// program has changed. Accept declares for good that the changes do not matter.
 	Reuse, KeepDone, Accept bool
+	// Stored says that a schedule will submit the job. Otherwise a file with `schedule` runs once, for Day.
+	Stored bool
 	// Key is the idempotency key. Default: a new one for each submit.
 	Key string
 }

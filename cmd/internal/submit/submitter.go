@@ -87,7 +87,7 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 
 // finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.
 func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings []string, _ error) {
-	if j.Spec.GetDeferred() == nil {
+	if j.Spec.GetDeferred() == nil || j.options.Stored {
 		return nil, nil
 	}
 	info, err := s.Client.ServerInfo(ctx)

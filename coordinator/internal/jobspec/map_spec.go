@@ -27,6 +27,9 @@ func checkMap(spec *volleyv1.JobSpec) error {
 	if points.LacksRecords(spec) {
 		return nil // checked when it is completed
 	}
+	if spec.GetDeferred().GetRecords().GetWhyEmpty() != "" {
+		return request.Invalid("deferred.records.why_empty excludes map.data")
+	}
 	if d == nil {
 		if m.GetGrow() != nil && spec.GetDeferred() == nil {
 			return request.Invalid("map.grow needs map.data, and this map has a manifest")

@@ -99,7 +99,7 @@ func (e *earlierWork) jobOf(i uint64) uint64 {
 // can submit a job of this name, with any results.
 func comparableJobs(st *state.State, who request.Caller, name string) (ids []uint64) {
 	add := func(id uint64) {
-		if j := st.Job(id); who.Owns(j) && !j.IsDeferred() {
+		if j := st.Job(id); who.Owns(j) && j.Spec.GetDeferred() == nil {
 			ids = append(ids, id)
 		}
 	}

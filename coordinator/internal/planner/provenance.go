@@ -120,7 +120,7 @@ func CompleteProvenance(ctx context.Context, eng request.Engine, spec *volleyv1.
 		now = newJobFacts(st, who, spec)
 		named := st.JobsNamed(spec.GetName())
 		for _, id := range slices.Backward(named[max(0, len(named)-recentJobs):]) {
-			if j := st.Job(id); len(earlier) < jobsForOutputs && !j.IsDeferred() && who.Owns(j) && provenance.SameProject(j.Spec, spec) {
+			if j := st.Job(id); len(earlier) < jobsForOutputs && j.Spec.GetDeferred() == nil && who.Owns(j) && provenance.SameProject(j.Spec, spec) {
 				earlier = append(earlier, factsOf(st, j))
 			}
 		}

@@ -156,6 +156,9 @@ func (b *builder) list() (pattern bool, err error) {
 	}
 	if remote.IsURL(over) {
 		objects, err := remote.List(b.ctx, over)
+		if errors.Is(err, remote.ErrNoMatch) {
+			return false, noRecordsError(over, "%v", err)
+		}
 		if err != nil {
 			return false, overError(over, "%v", err)
 		}

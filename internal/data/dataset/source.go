@@ -22,6 +22,11 @@ func overError(value, format string, args ...any) error {
 	return &sharding.Error{Path: "map.over", Value: value, Msg: fmt.Sprintf(format, args...), Offset: -1}
 }
 
+// noRecordsError is overError for data that is empty.
+func noRecordsError(over, format string, args ...any) error {
+	return &sharding.Error{Path: "map.over", Value: over, Msg: fmt.Sprintf(format, args...), Offset: -1, NoRecords: true}
+}
+
 // location says where listed files are.
 type location struct {
 	dir       string // absolute; relative names are below it

@@ -70,15 +70,15 @@ func (s *tableScanner) scanAll() error {
 	switch over := s.m.GetOver(); {
 	case s.data.GetRecords() > 0:
 	case s.areWorkbooks:
-		return overError(over, "no records: the sheet has no row below a header")
+		return noRecordsError(over, "no records: the sheet has no row below a header")
 	case s.found.n > 1:
-		return overError(over, "no records: all %d files are empty", s.found.n)
+		return noRecordsError(over, "no records: all %d files are empty", s.found.n)
 	case s.header != nil:
-		return overError(over, "no records: the file has a header and no rows")
+		return noRecordsError(over, "no records: the file has a header and no rows")
 	case s.options.Head.Skip > 0:
-		return overError(over, "no records: nothing follows the lines that `skip` leaves out")
+		return noRecordsError(over, "no records: nothing follows the lines that `skip` leaves out")
 	default:
-		return overError(over, "no records: the file is empty")
+		return noRecordsError(over, "no records: the file is empty")
 	}
 	if hasObjects(s.format) {
 		s.data.Columns, s.data.OpenColumns = s.keys.names, s.keys.open

@@ -41,8 +41,9 @@ func (c *commandInputs) addCommand(root *node, path string) {
 func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
 	for i, n := range words {
 		at, isProgram := indexPath(path, i), i == 0 && hasProgram
+		addLateMatches(c, n.text, n, at)
 		w, abs, ok := c.pathOf(n.text)
-		if !ok {
+		if !ok || len(c.report.late.placeholdersIn(w)) > 0 {
 			continue
 		}
 		info, err := os.Stat(abs)
@@ -90,6 +91,7 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 		return
 	}
 	for _, w := range shellWords(n.text) {
+		addLateMatches(c, w, n, path)
 		w, abs, ok := c.pathOf(w)
 		// A bare word (`test`, `data`) matches a file by chance; a path or a
 		// name with an extension does so on purpose.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -27,11 +29,11 @@ import (
 // maxClockSkewMS is how far the clock of a file server may be behind the submitter's.
 const maxClockSkewMS = 60_000
 
-// mayDeferRecords reports whether a map waits as a whole for other jobs. With N_TO_N its first tasks start
-// while they run.
-func mayDeferRecords(spec *volleyv1.JobSpec) bool {
+// mayDeferRecords reports whether a map is stored, or waits as a whole for other jobs. With N_TO_N its first tasks
+// start while they run.
+func mayDeferRecords(spec *volleyv1.JobSpec, late *lateNames) bool {
 	namesJob := func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" }
-	return slices.ContainsFunc(spec.GetDependsOn(), namesJob) && !slices.ContainsFunc(spec.GetDependsOn(), pairsTasks)
+	return (late != nil || slices.ContainsFunc(spec.GetDependsOn(), namesJob)) && !slices.ContainsFunc(spec.GetDependsOn(), pairsTasks)
 }
 
 // newDeferredRecords returns how a job file asks to read the records of m, which has not read them yet.
@@ -55,12 +57,15 @@ func buildOptions(r *volleyv1.DeferredRecords) dataset.BuildOptions {
 
 // ReadRecords reads the records of a deferred map, in place of any that it has, and checks its placeholders
 // against them. rowsFile has the rows of `over: {job}` as JSON lines, and is empty for other maps. On a worker, l has
-// only its Spec, and diagnostics have no positions.
+// only its Spec, and diagnostics have no positions. A map that may be empty, and is, gets DeferredRecords.why_empty.
 func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Diagnostic, err error) {
 	spec, m, records := l.Spec, l.Spec.GetSpace().GetMap(), l.Spec.GetDeferred().GetRecords()
 	root, r := documentOfSpec(spec), &report{}
 	if l.doc != nil {
 		root = l.doc.root
+	}
+	if late := records.GetLate(); late != nil {
+		r.late = &lateNames{steps: late.GetSteps()}
 	}
 	dir, options, read := spec.GetSubmitDir(), buildOptions(records), proto.CloneOf(m)
 	read.Format = records.GetFormat()
@@ -71,6 +76,10 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
+		}
+		if records.GetMayBeEmpty() && isEmptyData(err, dir, read.GetOver()) {
+			records.WhyEmpty, m.Data = "Nothing to do: no records in "+clip(m.GetOver(), 200), nil
+			return nil, nil
 		}
 		addDataError(r, root, err)
 		return nil, r.error()
@@ -83,6 +92,10 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		sc := specScope(spec)
 		sc.guessedTable = rowsFile == "" && records.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
 		newTemplateChecker(r, spec, sc).checkAll(root)
+		if err := binding.BindRest(spec); err != nil {
+			r.errorf(root, "", "", "%v", err)
+		}
+		r.late = nil
 		spec.HasFormats = sharding.HasFormats(spec)
 	}
 	if r.failed() {
@@ -105,12 +118,24 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		noteRecordsChange(ctx, spec, data)
 		err = sidecars.watchSidecars(ctx, records.GetSidecarEndings())
 	}
+	isOwn := func(path string) bool {
+		return data.set.HasFile(path) || sidecars.sidecars[path] || outputs.looksLikeOutput(path)
+	}
+	renewProvenance(ctx, spec, isOwn)
 	if p := spec.GetProvenance(); p != nil {
-		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, func(path string) bool {
-			return data.set.HasFile(path) || sidecars.sidecars[path] || outputs.looksLikeOutput(path)
-		})
+		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, isOwn)
 	}
 	return sortDiagnostics(r.warnings), errors.Join(err, ctx.Err())
+}
+
+// isEmptyData reports whether an error of dataset.Build only says that there are no records. That says nothing on a
+// machine that lacks the project, or the top folder of the data.
+func isEmptyData(err error, dir, over string) bool {
+	if filepath.IsAbs(over) {
+		dir = "/" + strings.Split(over, "/")[1]
+	}
+	e, ok := errors.AsType[*sharding.Error](err)
+	return ok && e.NoRecords && (remote.IsURL(over) || len(project.GlobAll(dir)) > 0)
 }
 
 // documentOfSpec returns as much of the job file of a deferred map as ReadRecords looks at.
@@ -152,7 +177,7 @@ func documentOfSpec(spec *volleyv1.JobSpec) *node {
 // here may be another one, unless it was written since.
 func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 	m := spec.GetSpace().GetMap()
-	if m.GetData() == nil {
+	if m.GetData() == nil || spec.GetDeferred().GetRecords().GetStored() && len(m.GetData().GetCopies()) == 0 {
 		return ""
 	}
 	if remote.IsURL(m.GetOver()) {
@@ -184,20 +209,9 @@ func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 // hasChangedPaths reports whether anything that tasks read in place, beside records and outputs, may have changed since
 // its state was recorded. What this machine does not have may have.
 func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(path string) bool) bool {
-	p, over := spec.GetProvenance(), spec.GetSpace().GetMap().GetOver()
-	if !filepath.IsAbs(over) {
-		over = filepath.Join(spec.GetSubmitDir(), over)
-	}
-	startDir := provenance.AbsolutePath(spec, ".")
-	isLeftOut := func(path string, info fs.FileInfo) bool {
-		return isOwn(path) || !info.IsDir() && provenance.Ignores([]string{over}, path) || provenance.Ignores(p.GetIgnore(), relOrAbs(startDir, path))
-	}
+	p := spec.GetProvenance()
 	hasChanged := func(abs string, hadFiles bool, recordedChange int64) bool {
-		matches := project.GlobAll(abs)
-		if len(matches) == 0 {
-			matches = project.Glob(abs + ".*") // as in watchNamed
-		}
-		now := provenance.Observe(ctx, abs, matches, defaultWatchedEntries, isLeftOut)
+		now := observeAgain(ctx, spec, abs, isOwn)
 		if now.Files == 0 {
 			return hadFiles
 		}
@@ -212,5 +226,20 @@ func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 	}
 	return slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool {
 		return in.GetExternal() != "" && !watched[sharding.InputName(in)] && hasChanged(in.GetExternal(), in.GetSize() > 0, p.GetWatchedAt())
+	})
+}
+
+// observeAgain returns the present state of a path that a map watches, without its records and outputs.
+func observeAgain(ctx context.Context, spec *volleyv1.JobSpec, abs string, isOwn func(path string) bool) provenance.State {
+	over, startDir := spec.GetSpace().GetMap().GetOver(), provenance.AbsolutePath(spec, ".")
+	if !filepath.IsAbs(over) {
+		over = filepath.Join(spec.GetSubmitDir(), over)
+	}
+	matches := project.GlobAll(abs)
+	if len(matches) == 0 {
+		matches = project.Glob(abs + ".*") // as in watchNamed
+	}
+	return provenance.Observe(ctx, abs, matches, defaultWatchedEntries, func(path string, info fs.FileInfo) bool {
+		return isOwn(path) || !info.IsDir() && provenance.Ignores([]string{over}, path) || provenance.Ignores(spec.GetProvenance().GetIgnore(), relOrAbs(startDir, path))
 	})
 }

@@ -191,6 +191,8 @@ func cellWidth(r rune) int {
 // report collects the diagnostics of one job file.
 type report struct {
 	errors, warnings []Diagnostic
+	// late decides which braces are errors.
+	late *lateNames
 }
 
 func (r *report) add(d Diagnostic)  { r.errors = append(r.errors, d) }

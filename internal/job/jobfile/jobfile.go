@@ -35,6 +35,8 @@ type Options struct {
 	Env, Secrets []string
 	// Params are values for Ref::NAME, and Tags add to the job's tags or replace them: NAME=VALUE.
 	Params, Tags []string
+	// Day is what {day} stands for in a flow, or in a job with a schedule that runs once. Empty: today's business day.
+	Day string
 	// Register asks for Loaded.Definition. Params are defaults then, and variables are not looked up.
 	Register bool
 	// Image replaces the name of the job's image, and Mounts adds to its mounts: SOURCE:TARGET[:ro]. Paths in

@@ -143,6 +143,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		}
 	}
 	l.loadCredentials(ctx, root)
+	bindSamples(l.report, spec, root)
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
@@ -160,6 +161,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 			spec.Opened = append(spec.Opened, it.input.Path)
 		}
 		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
+	}
+	if spec.Provenance != nil {
+		spec.Provenance.DayCounts = dayCounts(l.report.late, out)
 	}
 	return out, nil
 }
@@ -212,7 +216,7 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		k.Sweep.Table = points
 		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
-		if !l.o.Register && mayDeferRecords(l.Spec) {
+		if !l.o.Register && mayDeferRecords(l.Spec, l.report.late) {
 			return l.deferMap(ctx, root, k.Map)
 		}
 		if over := root.get("map").get("over"); !over.isScalar() {
@@ -254,11 +258,13 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	records := newDeferredRecords(root, m)
 	l.Spec.Deferred = cmp.Or(l.Spec.Deferred, &volleyv1.Deferred{})
 	l.Spec.Deferred.Records, l.size = records, 1
-	if !root.get("map").get("over").isScalar() {
+	late := l.report.late
+	records.Stored, records.MayBeEmpty = late != nil, late != nil && late.isScheduled
+	if !root.get("map").get("over").isScalar() || len(late.placeholdersIn(m.GetOver())) > 0 {
 		return nil
 	}
 	written, trial := proto.CloneOf(l.Spec), *l
-	trial.report = &report{}
+	trial.report = &report{late: late}
 	err := trial.loadMap(ctx, root, m)
 	if err != nil || !trial.report.failed() {
 		l.data, l.size, l.report.warnings = trial.data, trial.size, append(l.report.warnings, trial.report.warnings...)
@@ -269,6 +275,12 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	}
 	if trial.data != nil {
 		_ = trial.data.built.Close() // a temporary file
+	}
+	if late != nil && (trial.data != nil || len(late.steps) == 0) { // else a mistake would only show at night
+		for _, d := range trial.report.errors {
+			d.Message = "as things are now: " + d.Message
+			l.report.warn(d)
+		}
 	}
 	l.Spec.Reset() // its placeholders are translated only once
 	proto.Merge(l.Spec, written)
@@ -340,7 +352,7 @@ const maxVariable = 96 << 10
 func (l *loader) loadVariables(root *node) {
 	for i, n := range listItems(root.get("passEnv")) {
 		if value, ok := l.lookupVariable(n, indexPath("passEnv", i), "or remove it"); ok {
-			l.Spec.Env = append(l.Spec.Env, &volleyv1.EnvVar{Name: n.text, Value: sharding.EscapeTemplate(value)})
+			l.Spec.Env = append(l.Spec.Env, &volleyv1.EnvVar{Name: n.text, Value: l.report.late.escape(sharding.EscapeTemplate(value))})
 		}
 	}
 	for i, s := range l.Spec.GetSecrets() {

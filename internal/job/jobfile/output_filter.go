@@ -36,7 +36,7 @@ func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, roo
 		set = data.set
 	}
 	var err error
-	if f.claims, err = outputpaths.Claim(ctx, spec, set); err != nil {
+	if f.claims, err = outputpaths.Claim(ctx, bindSamples(r, spec, root), set); err != nil {
 		at := root.get("outputs")
 		if strings.HasPrefix(err.Error(), "outputs.to") {
 			at = cmp.Or(at.get("to"), at)
@@ -44,18 +44,28 @@ func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, roo
 		r.errorf(at, "outputs", "", "%v", err)
 		return f
 	}
-	templates, _ := outputpaths.Parse(spec) // Claim has done so too
+	f.globs = outputGlobs(spec, base, r.late)
+	return f
+}
+
+// outputGlobs returns outputFilter.globs.
+func outputGlobs(spec *volleyv1.JobSpec, base string, late *lateNames) (globs []string) {
+	templates, _ := outputpaths.Parse(spec) // outputpaths.Claim reports the error
+	if templates == nil {
+		return nil
+	}
 	paths := templates.Globs()
 	for _, name := range paths.Names {
 		for _, glob := range []string{filepath.Join(base, name.Path), paths.Destination(name.Path)} {
+			glob = late.replaceAll(glob, "*")
 			// One that begins with a wildcard, such as *.json, may well match files that tasks read.
 			fixed := glob[:strings.IndexAny(glob+"*", "*?[")]
 			if filepath.IsAbs(glob) && !strings.HasPrefix(base+"/", fixed) && !strings.HasPrefix(spec.GetSubmitDir()+"/", fixed) {
-				f.globs = append(f.globs, glob)
+				globs = append(globs, glob)
 			}
 		}
 	}
-	return f
+	return globs
 }
 
 // isOutput reports whether a task or record writes exactly this file, or gets it from another job.

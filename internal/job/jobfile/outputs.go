@@ -47,7 +47,7 @@ func checkOutputTemplates(r *report, spec *volleyv1.JobSpec, sc scope, root *nod
 	c := newTemplateChecker(r, spec, sc)
 	check := func(n *node, path string, inSpec *string) {
 		c.checkTemplate(n, path, inVariable)
-		*inSpec, _ = sc.translate(*inSpec)
+		*inSpec, _ = c.scope.translate(*inSpec)
 	}
 	if to := n.get("to"); to != nil {
 		check(to, "outputs.to", &o.To)

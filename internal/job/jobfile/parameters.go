@@ -105,6 +105,9 @@ func bindParameters(f *File, o Options) error {
 	if err != nil {
 		return &Error{[]Diagnostic{{File: f.Name, Message: err.Error()}}}
 	}
+	for name, value := range values {
+		values[name] = f.doc.report.late.escape(value)
+	}
 	if err := definition.Bind(spec, values); err != nil {
 		at := root.find(fieldPath.FindString(protoToKey.Replace(err.Error())))
 		return &Error{[]Diagnostic{at.node.diag(at.path, err.Error(), "")}}

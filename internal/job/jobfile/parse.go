@@ -54,7 +54,15 @@ func parse(name string, src []byte, o Options) (*File, error) {
 // decodeFile makes the spec of a parsed file, and runs all checks that need no
 // other file.
 func decodeFile(name string, root *node) (*File, error) {
-	d, spec := &decoder{}, &volleyv1.JobSpec{}
+	if root.entry("schedule") != nil {
+		return decodeStored(name, root, &lateNames{isScheduled: true})
+	}
+	return decodeStored(name, root, nil)
+}
+
+// decodeStored is decodeFile for a job that may use these late names.
+func decodeStored(name string, root *node, late *lateNames) (*File, error) {
+	d, spec := &decoder{report: report{late: late}}, &volleyv1.JobSpec{}
 	if root.kind == kindMap && len(root.entries) == 0 {
 		d.errorf(root, "", "the smallest job file is `command: [/bin/true]`", "the job file is empty")
 	} else if readFields(d, root, "", jobFields, spec) {

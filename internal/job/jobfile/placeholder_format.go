@@ -70,7 +70,7 @@ func (f formatted) isPlaceholder() bool { return f.alias != "" && f.isValid && f
 // warnOfPlainBraces warns of braces that stay text although they look like a placeholder with a format.
 func warnOfPlainBraces(r *report, sc scope, n *node, path string) {
 	for _, b := range bracedTexts(n.text) {
-		if _, isColumn := sc.columns.aliasOf(b.name); isColumn || !b.isValue() {
+		if _, isColumn := sc.columns.aliasOf(b.name); isColumn || !b.isValue() || sc.isLate(b.name) {
 			continue
 		}
 		hint, f := "", parseFormatted(sc, n.text, b)

@@ -27,7 +27,7 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 				d.errorf(n, path, "", "%s: %v", path, err)
 			case t.To == "":
 				d.errorf(n, path, "", "%s is empty", path)
-			case strings.ContainsAny(t.To, "{}*$") || t.To[0] == '~':
+			case strings.ContainsAny(d.late.replaceAll(t.To, ""), "{}*$") || t.To[0] == '~':
 				d.errorf(n, path, "write out the one folder for all tasks", "%s cannot contain placeholders, wildcards, variables or ~", path)
 			}
 		},

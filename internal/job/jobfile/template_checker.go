@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/binding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -27,6 +28,7 @@ type templateChecker struct {
 }
 
 func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateChecker {
+	sc.late = r.late
 	return &templateChecker{report: r, spec: spec, scope: sc, used: map[string]bool{}}
 }
 
@@ -87,6 +89,7 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 			} else if msg, _ := c.scope.checkName(b.name); msg == "" {
 				c.warn(diag(fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
 			}
+		case c.scope.isLate(b.name):
 		case c.scope.open:
 			if aliases, err := sharding.ColumnAliases([]string{b.name}); err == nil && aliases[0] != b.name &&
 				!columns.keepsMeaning(b.name) && looksLikeName(b.name) && !awkAction.MatchString(b.name) {
@@ -136,7 +139,10 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 	if !n.isLiteral {
 		c.checkColumnBraces(n, path)
 		warnOfPlainBraces(c.report, c.scope, n, path)
+		warnOfAlmostLate(c.report, c.scope, n, path)
 		text, shifts = c.scope.translate(n.text)
+	} else {
+		text = c.late.escape(text)
 	}
 	if text != n.text {
 		if c.translated == nil {
@@ -218,6 +224,11 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	if s.Shell {
 		return false
 	}
+	for _, p := range c.late.placeholdersIn(n.text) {
+		if p.IsValue() && c.scope.isLate(p.Name) && (p.Name != binding.Day || !strings.Contains(n.text, sharding.DayVariable)) {
+			c.warn(n.diagIn(p.From, p.To, path, fmt.Sprintf("{%s} is plain text in a script for %s", p.Name, s.Program), "give it to a variable in `env`, and read that"))
+		}
+	}
 	if strings.Contains(n.text, "VOLLEY_PARAM") {
 		return true
 	}
@@ -290,6 +301,7 @@ type scope struct {
 	// guessedTable says that map.over is one file, read as a table because the
 	// job has no map.format.
 	guessedTable bool
+	late         *lateNames
 }
 
 var (
@@ -310,6 +322,12 @@ func (sc scope) aliasOf(name string) string {
 	return ""
 }
 
+// isLate reports whether a text in braces is left to package binding.
+func (sc scope) isLate(content string) bool {
+	list := sc.late.placeholdersIn("{" + content + "}")
+	return len(list) > 0 && sc.aliasOf(list[0].Name) == ""
+}
+
 // meansAllParams reports whether name is {args} in a sweep that has no parameter of that name.
 func (sc scope) meansAllParams(name string) bool {
 	return name == sharding.AllParams && !sc.isMap && len(sc.params) > 0 && sc.aliasOf(name) == ""
@@ -325,7 +343,7 @@ func (sc scope) translate(text string) (string, []shift) {
 		name, isColumn := sc.columns.aliasOf(b.name)
 		f, pairs := parseFormatted(sc, text, b), b.pairs
 		switch {
-		case sc.columns.keepsMeaning(b.name):
+		case sc.columns.keepsMeaning(b.name), sc.isLate(b.name):
 			continue
 		case b.isValue() && isColumn:
 		case b.isValue() && sc.meansAllParams(b.name):
@@ -383,7 +401,7 @@ func (sc scope) checkName(name string) (msg, hint string) {
 		return fmt.Sprintf("{%s} belongs to one task, but with `%s` the command is started once for many", name, servesRecords),
 			"remove it: the program gets its records on VOLLEY_SOCKET or on standard input"
 	}
-	if slices.Contains(builtinPlaceholders, name) {
+	if slices.Contains(builtinPlaceholders, name) || sc.isLate(name) {
 		return "", ""
 	}
 	if slices.Contains(mapPlaceholders, name) {
@@ -413,6 +431,8 @@ func (sc scope) checkName(name string) (msg, hint string) {
 	switch near := cmp.Or(sc.columns.nearest(name), sc.columns.labelOf(sharding.NearestWord(name, candidates))); {
 	case sc.guessedTable && slices.Contains(filePlaceholders, name):
 		hint = sc.listParams() + "; " + oneFileHint + "; f"
+	case name == binding.Day && near == "":
+		hint = "it is the business day in a file with `schedule` or `steps`; f"
 	case name == sharding.AllParams:
 		hint = "it stands for all parameters in a job with `sweep`; f"
 	case near != "":

@@ -50,7 +50,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	w.addUserLists()
 	for _, table := range []*node{root.get("map").get("over"), root.get("sweep").get("file")} {
 		if table != nil && table.isScalar() {
-			w.tables = append(w.tables, w.absolutePath(table.text))
+			w.tables = append(w.tables, w.absolutePath(programs.report.late.replaceAll(table.text, "*")))
 		}
 	}
 	items := w.items

@@ -100,6 +100,9 @@ func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, erro
 	return nil, headErr
 }
 
+// ErrNoMatch is wrapped by List if the bucket has nothing for a pattern.
+var ErrNoMatch = errors.New("no object matches this pattern")
+
 func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object, error) {
 	p, err := parsePattern(text)
 	if err != nil {
@@ -148,7 +151,7 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 		})
 	}
 	if other == "" {
-		return nil, fmt.Errorf("no object matches this pattern: bucket %s has no key that begins with %q", bucket, p.prefix)
+		return nil, fmt.Errorf("%w: bucket %s has no key that begins with %q", ErrNoMatch, bucket, p.prefix)
 	}
-	return nil, fmt.Errorf("no object matches this pattern; bucket %s has keys such as %q", bucket, other)
+	return nil, fmt.Errorf("%w; bucket %s has keys such as %q", ErrNoMatch, bucket, other)
 }
