@@ -90,6 +90,8 @@ type Loaded struct {
 	Spec *volleyv1.JobSpec
 	// Definition is what to register. It is nil without Options.Register.
 	Definition *volleyv1.Definition
+	// Schedule is what the key `schedule` says, with the name of the job and without a spec; nil without the key.
+	Schedule *volleyv1.Schedule
 	// Size is the number of tasks.
 	Size uint64
 	// Array says that the job is an array job, even of size 1.

@@ -157,6 +157,10 @@ var jobFields = []field[jobSpec]{
 		read: readDependencies,
 	},
 	{
+		key: "schedule", typ: "cron expression | mapping", doc: "When the job runs after `volley schedule create`: see docs/calendars.md.", example: `schedule: {days: workday, at: "02:00", calendar: jp}`,
+		read: func(d *decoder, n *node, _ string, _ jobSpec) { decodeSchedule(d, n) },
+	},
+	{
 		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/concepts.md. With `false`, every run runs all tasks.",
 		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
 	},

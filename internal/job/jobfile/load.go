@@ -143,6 +143,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		}
 	}
 	l.loadCredentials(ctx, root)
+	schedule := loadSchedule(l.report, root, spec.Name, l.dir)
 	bindSamples(l.report, spec, root)
 	if l.report.failed() {
 		return nil, l.report.error()
@@ -153,7 +154,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
-	out.Watched, out.NoReuse = l.watched, forbidsReuse(root)
+	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)

@@ -39,6 +39,7 @@ func sections() []section {
 		{"inputs[]", "", rowsOf(jobInputFields)},
 		{"dependsOn[]", "", rowsOf(dependencyFields)},
 		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
+		{"schedule", "A text in place of the mapping is `cron`.", rowsOf(scheduleFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
 		{"results", "", rowsOf(resultTableFields)},
 		{"metric", "", rowsOf(metricFields)},

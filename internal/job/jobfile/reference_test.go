@@ -109,6 +109,12 @@ func TestReferenceExamples(t *testing.T) {
 			case "inputs[]":
 				more := map[string]string{"job": "files: [a]", "files": "job: a", "of": "job: a, files: [a]", "to": "job: a, files: [a]"}[r.key]
 				src = fmt.Sprintf("%sinputs: [{%s, %s}]\n", prog, r.example, more)
+			case "schedule":
+				more, special := map[string]string{"at": "", "every": "", "cron": "", "shift": ", at: 2:00, closed: after"}[r.key]
+				if !special {
+					more = ", at: 2:00"
+				}
+				src = fmt.Sprintf("%sschedule: {%s%s}\n", prog, r.example, more)
 			case "reuse":
 				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
 			case "map.shard":
