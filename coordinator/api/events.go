@@ -129,17 +129,8 @@ type eventJob struct {
 
 // eventProto renders an event. node is the name of its worker.
 func eventProto(e *eventlog.Entry, j *eventJob, node string) *volleyv1.Event {
-	p := &volleyv1.Event{
-		Id: e.Position().String(), Time: e.Time, JobId: j.id, JobName: j.Name, Queue: j.Queue, User: j.User, Array: j.Array, MultiNode: j.MultiNode,
-		Count: e.Tasks.Count, State: e.To(), PreviousState: e.From(), Attempt: uint32(e.Attempt), Node: node,
-		StatusReason: e.Reason, Cancelled: e.Cancelled, Terminated: e.Terminated, Counts: e.Counts(),
-	}
-	if e.Tasks.Count > 0 {
-		p.Index = new(e.Tasks.First)
-	}
-	if code, ok := e.ExitCode(); ok {
-		p.ExitCode = &code
-	}
+	p := e.Proto(j.id, j.JobSummary, node)
+	p.Id = e.Position().String()
 	if j.hidden {
 		p = redact(p)
 		p.Hidden = true

@@ -436,7 +436,7 @@ func checkEntrySize(n int) error {
 // entrySize returns the size of the entries that can be large, and an estimate for the rest.
 func entrySize(e *journalv1.Entry) int {
 	switch op := e.GetOp().(type) {
-	case *journalv1.Entry_Submit, *journalv1.Entry_WorkerReport, *journalv1.Entry_WorkerHello, *journalv1.Entry_LimitReserve:
+	case *journalv1.Entry_Submit, *journalv1.Entry_WorkerReport, *journalv1.Entry_WorkerHello, *journalv1.Entry_OutboxChange, *journalv1.Entry_LimitReserve:
 		return proto.Size(e)
 	case *journalv1.Entry_GangGrant:
 		return 64 + 128*len(op.GangGrant.GetMembers())

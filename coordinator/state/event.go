@@ -71,6 +71,22 @@ func (e *Event) Purged() *JobSummary {
 	return e.extra.purged
 }
 
+// Proto renders the event without its id. node is the name of its worker.
+func (e *Event) Proto(jobID string, j JobSummary, node string) *volleyv1.Event {
+	p := &volleyv1.Event{
+		Time: e.Time, JobId: jobID, JobName: j.Name, Queue: j.Queue, User: j.User, Array: j.Array, MultiNode: j.MultiNode,
+		Count: e.Tasks.Count, State: e.To(), PreviousState: e.From(), Attempt: uint32(e.Attempt), Node: node,
+		StatusReason: e.Reason, Cancelled: e.Cancelled, Terminated: e.Terminated, Counts: e.Counts(),
+	}
+	if e.Tasks.Count > 0 {
+		p.Index = new(e.Tasks.First)
+	}
+	if code, ok := e.ExitCode(); ok {
+		p.ExitCode = &code
+	}
+	return p
+}
+
 // Saved returns the event as it is written to a file, without its position.
 func (e *Event) Saved() *journalv1.SavedEvent {
 	m := &journalv1.SavedEvent{

@@ -33,6 +33,7 @@ type Frozen struct {
 	quotas   []*volleyv1.Quota
 	accounts []*journalv1.SnapshotAccount
 	limits   []*journalv1.SnapshotLimit
+	outboxes []*journalv1.Outbox
 	spots    []*journalv1.SnapshotSpotPool
 	aws      []*journalv1.SnapshotFrame
 	access   *journalv1.SnapshotAccess // nil: nothing
@@ -128,6 +129,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, l := range f.limits {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Limit{Limit: l}}); err != nil {
+			return err
+		}
+	}
+	for _, b := range f.outboxes {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Outbox{Outbox: b}}); err != nil {
 			return err
 		}
 	}
@@ -236,6 +242,8 @@ func Read(r io.Reader) (*State, error) {
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:
 			err = s.limits.restore(m.Limit)
+		case *journalv1.SnapshotFrame_Outbox:
+			err = s.outboxes.restore(m.Outbox)
 		case *journalv1.SnapshotFrame_SpotPool:
 			err = s.nodes.spot.restore(m.SpotPool)
 		case *journalv1.SnapshotFrame_Access:

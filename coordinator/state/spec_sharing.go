@@ -31,6 +31,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
 	shareList(&spec.Labels, earlier.GetLabels(), shareMessage)
 	shareList(&spec.Tags, earlier.GetTags(), shareMessage)
+	shareList(&spec.Notify, earlier.GetNotify(), shareMessage)
 	shareList(&spec.Limits, earlier.GetLimits(), shareMessage)
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
 	shareMessage(&spec.Resources, earlier.GetResources())

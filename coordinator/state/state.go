@@ -87,6 +87,7 @@ type State struct {
 
 	preemptions Preemptions
 	schedules   ScheduleTable
+	outboxes    OutboxTable
 }
 
 // New returns the state of an empty cluster.
@@ -110,6 +111,7 @@ func New() *State {
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	s.points = pointJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.quotas.nodeSizes = nodeSizeCache{workers: &s.workers, queues: s.queues}
+	s.outboxes = OutboxTable{step: &s.step, jobs: &s.jobs, workers: &s.workers}
 	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
 	return s
 }
@@ -129,7 +131,7 @@ func (s *State) ChangedJobs() []uint64 { return s.jobs.changed }
 
 // applyUpTo is Apply for an entry of a batch whose stamp is at most the given one, see Replay.
 func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, error) {
-	s.step.effects = s.step.effects[:0]
+	s.step.effects, s.step.raised = s.step.effects[:0], nil
 	s.jobs.beginChanges()
 	format := FormatOf(e)
 	if format > maxFormat {
@@ -158,6 +160,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 		s.accounts.beginSnapshots()
 	}
 	s.lines.finishEntry()
+	s.outboxes.finishEntry()
 	if changesSharing(e) {
 		s.step.emit(SharingEffect{})
 	}
@@ -274,6 +277,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.quotas.put(op.QuotaPut)
 	case *journalv1.Entry_QuotaDelete:
 		return Result{}, s.quotas.delete(op.QuotaDelete)
+	case *journalv1.Entry_OutboxChange:
+		return Result{}, s.outboxes.apply(op.OutboxChange)
 	case *journalv1.Entry_QueuePut:
 		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
@@ -606,6 +611,7 @@ func (s *State) Freeze() *Frozen {
 		workers:  s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
+	f.outboxes = s.outboxes.snapshot()
 	f.preemptions = s.preemptions.snapshot()
 	f.schedules = s.schedules.All()
 	f.aws = s.aws.snapshot()
@@ -653,6 +659,9 @@ func (s *State) Definitions() *Definitions { return &s.definitions }
 
 // Schedules has the jobs that are submitted at given times.
 func (s *State) Schedules() *ScheduleTable { return &s.schedules }
+
+// Outboxes has the receivers of notifications.
+func (s *State) Outboxes() *OutboxTable { return &s.outboxes }
 
 // Limits are the cluster-wide limits.
 func (s *State) Limits() *Limits { return &s.limits }

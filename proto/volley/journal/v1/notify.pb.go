@@ -32,6 +32,7 @@ type OutboxChange struct {
 	//	*OutboxChange_Delete
 	//	*OutboxChange_Raise
 	//	*OutboxChange_Clear
+	//	*OutboxChange_TryError
 	//	*OutboxChange_Seal
 	//	*OutboxChange_Settle
 	Change        isOutboxChange_Change `protobuf_oneof:"change"`
@@ -119,6 +120,15 @@ func (x *OutboxChange) GetClear() string {
 	return ""
 }
 
+func (x *OutboxChange) GetTryError() string {
+	if x != nil {
+		if x, ok := x.Change.(*OutboxChange_TryError); ok {
+			return x.TryError
+		}
+	}
+	return ""
+}
+
 func (x *OutboxChange) GetSeal() *OutboxSeal {
 	if x != nil {
 		if x, ok := x.Change.(*OutboxChange_Seal); ok {
@@ -159,6 +169,11 @@ type OutboxChange_Clear struct {
 	Clear string `protobuf:"bytes,5,opt,name=clear,proto3,oneof"`
 }
 
+type OutboxChange_TryError struct {
+	// Why a try has failed that will be repeated.
+	TryError string `protobuf:"bytes,8,opt,name=try_error,json=tryError,proto3,oneof"`
+}
+
 type OutboxChange_Seal struct {
 	Seal *OutboxSeal `protobuf:"bytes,6,opt,name=seal,proto3,oneof"`
 }
@@ -174,6 +189,8 @@ func (*OutboxChange_Delete) isOutboxChange_Change() {}
 func (*OutboxChange_Raise) isOutboxChange_Change() {}
 
 func (*OutboxChange_Clear) isOutboxChange_Change() {}
+
+func (*OutboxChange_TryError) isOutboxChange_Change() {}
 
 func (*OutboxChange_Seal) isOutboxChange_Change() {}
 
@@ -583,13 +600,14 @@ var File_volley_journal_v1_notify_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_notify_proto_rawDesc = "" +
 	"\n" +
-	"\x1evolley/journal/v1/notify.proto\x12\x11volley.journal.v1\x1a\x15volley/v1/event.proto\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/notify.proto\"\xe0\x02\n" +
+	"\x1evolley/journal/v1/notify.proto\x12\x11volley.journal.v1\x1a\x15volley/v1/event.proto\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/notify.proto\"\x85\x03\n" +
 	"\fOutboxChange\x12 \n" +
 	"\breceiver\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\breceiver\x12-\n" +
 	"\x03put\x18\x02 \x01(\v2\x13.volley.v1.ReceiverB\x04\x80\xd3\x18\bH\x00R\x03put\x12\x1e\n" +
 	"\x06delete\x18\x03 \x01(\bB\x04\x80\xd3\x18\bH\x00R\x06delete\x12;\n" +
 	"\x05raise\x18\x04 \x01(\v2\x1d.volley.journal.v1.OccurrenceB\x04\x80\xd3\x18\bH\x00R\x05raise\x12\x1c\n" +
-	"\x05clear\x18\x05 \x01(\tB\x04\x80\xd3\x18\bH\x00R\x05clear\x129\n" +
+	"\x05clear\x18\x05 \x01(\tB\x04\x80\xd3\x18\bH\x00R\x05clear\x12#\n" +
+	"\ttry_error\x18\b \x01(\tB\x04\x80\xd3\x18\bH\x00R\btryError\x129\n" +
 	"\x04seal\x18\x06 \x01(\v2\x1d.volley.journal.v1.OutboxSealB\x04\x80\xd3\x18\bH\x00R\x04seal\x12?\n" +
 	"\x06settle\x18\a \x01(\v2\x1f.volley.journal.v1.OutboxSettleB\x04\x80\xd3\x18\bH\x00R\x06settleB\b\n" +
 	"\x06change\"\xa0\x02\n" +
@@ -684,6 +702,7 @@ func file_volley_journal_v1_notify_proto_init() {
 		(*OutboxChange_Delete)(nil),
 		(*OutboxChange_Raise)(nil),
 		(*OutboxChange_Clear)(nil),
+		(*OutboxChange_TryError)(nil),
 		(*OutboxChange_Seal)(nil),
 		(*OutboxChange_Settle)(nil),
 	}
