@@ -19,6 +19,8 @@ func featureOfFormat8(spec *volleyv1.JobSpec) string {
 		return "`outputs`"
 	case spec.GetResults() != nil:
 		return "`results`"
+	case len(spec.GetNotify()) > 0:
+		return "`notify`"
 	case spec.GetStop() != nil:
 		return "`stop`"
 	case spec.GetMetric().GetPattern() != "":

@@ -48,6 +48,7 @@ func (j *jobSource) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringArrayVar(&j.Params, "param", nil, "replace Ref::NAME in the command: `NAME`=VALUE (repeatable)")
 	f.StringArrayVar(&j.Tags, "tag", nil, "add a tag: `KEY`=VALUE (repeatable)")
+	f.StringSliceVar(&j.Notify, "notify", nil, "tell this `receiver` when the job ends, is late or is stuck (repeatable)")
 	f.StringArrayVar(&j.Set, "set", nil, "override a `key=value` of the job file, as in sweep.points=64 (repeatable)")
 	f.StringArrayVar(&j.Env, "env", nil, "set an environment variable of the tasks: `NAME`=VALUE, or NAME alone for its value in this shell; in an array, sweep or map, VALUE may have placeholders (repeatable)")
 	f.StringArrayVar(&j.Secrets, "secret", nil, "pass the variable `NAME` of this shell to the tasks as a secret, like secrets: in the job file (repeatable)")

@@ -65,11 +65,11 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 // it needs, and those were chosen when it was registered.
 var overridableKeys = []string{
 	"name", "queue", "array", "resources", "placement", "concurrency", "limits", "retry", "maxFailures", "timeout", "estimate", "grace", "maxOutput",
-	"dependsOn", "metric", "priority", "labels", "group", "share",
+	"dependsOn", "metric", "priority", "labels", "group", "share", "notify",
 }
 
 // LoadDefinition makes a job of a definition. command replaces its command unless it is empty. The coordinator
-// has its files, so Loaded.Inputs have no paths. Of o it uses Set, Env, Secrets, Params, Tags, LoadedImages and Getenv.
+// has its files, so Loaded.Inputs have no paths. Of o it uses Set, Env, Secrets, Params, Tags, Notify, LoadedImages and Getenv.
 func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []string, o Options) (*Loaded, error) {
 	if o.Getenv == nil {
 		o.Getenv = os.LookupEnv
@@ -79,6 +79,7 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	if err := overrideSettings(spec, o.Set); err != nil {
 		return nil, err
 	}
+	addReceivers(spec, o.Notify)
 	if err := addTags(spec, o.Tags); err != nil {
 		return nil, err
 	}

@@ -37,6 +37,8 @@ type Options struct {
 	Params, Tags []string
 	// Day is what {day} stands for in a flow, or in a job with a schedule that runs once. Empty: today's business day.
 	Day string
+	// Notify names receivers, in addition to those of the file.
+	Notify []string
 	// Register asks for Loaded.Definition. Params are defaults then, and variables are not looked up.
 	Register bool
 	// Image replaces the name of the job's image, and Mounts adds to its mounts: SOURCE:TARGET[:ro]. Paths in

@@ -181,6 +181,10 @@ var jobFields = []field[jobSpec]{
 		key: "results", typ: "mapping", doc: "Writes the results as a table in parts while the job runs: see docs/results.md.", example: "results: {to: labels}", read: readResultTable,
 	},
 	{
+		key: "notify", typ: "name | mapping | list", doc: "Sends a message when the job ends, is late or is stuck: see docs/notifications.md.",
+		example: "notify: {to: ops, on: [failed, stuck]}", read: readNotify,
+	},
+	{
 		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; among your own jobs, higher runs first.", example: "priority: 10",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			v, _ := d.integer(n, path, 0, 9999)

@@ -43,6 +43,7 @@ func sections() []section {
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
 		{"results", "", rowsOf(resultTableFields)},
 		{"metric", "", rowsOf(metricFields)},
+		{"notify", "`notify: ops` is short for `notify: {to: ops}`. A list names several receivers.", rowsOf(notifyFields)},
 		{"stop", "`stop: asha` is short for `stop: {rule: asha}`.", rowsOf(stopFields)},
 		{"checkpoint", "", rowsOf(checkpointFields)},
 		{"sweep", "", rowsOf(sweepFields)},

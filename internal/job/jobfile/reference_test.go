@@ -34,6 +34,12 @@ func TestReferenceExamples(t *testing.T) {
 				if r.key == "stop" {
 					src += ranked
 				}
+			case "notify":
+				more := ", to: ops"
+				if r.key == "to" {
+					more = ""
+				}
+				src = fmt.Sprintf("%snotify: {%s%s}\n", prog, r.example, more)
 			case "stop":
 				more := ", rule: asha"
 				if r.key == "rule" {
