@@ -108,14 +108,14 @@ func (h *hub) release(effects []state.Effect) {
 		switch e := e.(type) {
 		case state.JobEffect:
 			if t := h.topics[e.Job]; t != nil {
-				notify(t.changed)
+				wakeWaiter(t.changed)
 				if e.Terminal {
-					notify(t.ended)
+					wakeWaiter(t.ended)
 				}
 			}
 		case state.ForgetEffect:
 			if t := h.topics[e.Job]; t != nil {
-				notify(t.ended)
+				wakeWaiter(t.ended)
 			}
 		}
 	}
@@ -127,12 +127,12 @@ func (h *hub) imagesChanged() {
 	defer h.mu.Unlock()
 	for _, t := range h.topics {
 		if t.hasImage {
-			notify(t.changed)
+			wakeWaiter(t.changed)
 		}
 	}
 }
 
-func notify(c chan struct{}) {
+func wakeWaiter(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -161,7 +161,7 @@ func (h *hub) watch(st *state.State, j *state.Job, interval time.Duration) (*wat
 	}
 	w := &watcher{topic: t, interval: interval}
 	t.watchers[w] = struct{}{}
-	notify(t.joined)
+	wakeWaiter(t.joined)
 	return w, h.read(st, j)
 }
 
@@ -226,7 +226,7 @@ func (t *topic) waitForNextReading(ctx context.Context, since time.Time) bool {
 		case <-pause.C:
 			return true
 		case <-t.ended:
-			notify(t.ended) // put the signal back for run
+			wakeWaiter(t.ended) // put the signal back for run
 			pause.Stop()
 			return true
 		case <-t.joined:

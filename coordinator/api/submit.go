@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/notify"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -332,6 +333,9 @@ func (s *submitter) CheckStored(ctx context.Context, spec *volleyv1.JobSpec) (*v
 	if err != nil {
 		return nil, err
 	}
+	if err := notify.CheckAsks(ctx, s.engine, spec); err != nil {
+		return nil, err
+	}
 	if err := s.checkSample(ctx, who, spec, nil); err != nil {
 		return nil, err
 	}
@@ -461,6 +465,9 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 
 // PlanJob implements JobService.
 func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+	if err := notify.CheckAsks(ctx, s.engine, req.GetSpec()); err != nil {
+		return nil, err
+	}
 	if err := s.aws.completeSpec(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}

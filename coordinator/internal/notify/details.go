@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxFailureGroups is how many kinds of failure a report names.
+const maxFailureGroups = 3
+
+var terminalCodeRE = lazyregexp.New(`\x1b\[[0-9;?]*[A-Za-z]`)
+
+// addDetails adds what can still be learned of a report's job. The message goes out without what cannot: the job may
+// have been deleted or run again, and its node may be gone.
+func addDetails(ctx context.Context, cfg *Config, r *report) {
+	if r.JobID == "" || r.change() == "started" {
+		return
+	}
+	var job *volleyv1.Job
+	var spec *volleyv1.JobSpec
+	hasEnded := r.occurrence.GetEvent().GetState() >= volleyv1.JobState_JOB_STATE_SUCCEEDED
+	err := cfg.Engine.View(ctx, func(st *state.State) {
+		j := st.Job(r.occurrence.GetJob())
+		if j != nil && (!hasEnded || r.Index != nil || j.Terminal() && j.Stopped <= r.occurrence.GetTime()) {
+			job, spec = j.Proto(), j.Spec
+		}
+	})
+	if err != nil || job == nil {
+		return
+	}
+	if firing := spec.GetFiring(); firing != nil {
+		r.Schedule = firing.GetSchedule() + ", for " + firing.GetDay()
+	}
+	if hasEnded && r.Index == nil {
+		addTotals(r, job)
+	}
+	mask, err := newMask(cfg.Secrets, spec)
+	if err != nil || r.change() == "cancelled" {
+		return
+	}
+	// With the owner's rights: the cause may be a job that is hidden from them.
+	ctx = auth.WithIdentity(ctx, pki.Identity{Role: pki.Viewer, Name: job.GetUser()})
+	target := r.target()
+	if i := slices.IndexFunc(spec.GetFlow().GetSteps(), func(s *volleyv1.FlowStep) bool { return s.GetName() == r.Name }); i >= 0 {
+		target = fmt.Sprintf("%s:%d", r.JobID, i)
+	}
+	if !r.isGoodNews() {
+		explanation, _ := cfg.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: target})
+		target = addExplanation(r, target, explanation, job, mask)
+	}
+	if hasEnded && (!r.isGoodNews() || job.GetSize() == 1 || r.Count == 1) {
+		r.LastOutput = readLastLine(ctx, cfg, target, r.isGoodNews(), mask)
+	}
+}
+
+func addTotals(r *report, job *volleyv1.Job) {
+	r.Records, r.CancelledBy = job.GetRecords(), job.GetCancelledBy()
+	if job.GetStartedAt() > 0 {
+		r.DurationMS = job.GetStoppedAt() - job.GetStartedAt()
+	}
+	if best := job.GetBest(); best != nil && !math.IsInf(best.GetValue(), 0) { // JSON has no infinity
+		r.Best = &bestTask{Metric: cleanLine(job.GetMetric().GetName()), Value: best.GetValue(), Index: best.GetIndex()}
+	}
+	if job.GetFlow() { // its tasks are steps, which may be skipped or allowed to fail
+		r.Counts, r.Reason = nil, ""
+	}
+}
+
+// addExplanation adds what `volley why` says of the target, and returns the task whose output tells most.
+func addExplanation(r *report, target string, x *volleyv1.ExplainJobResponse, job *volleyv1.Job, mask *strings.Replacer) (task string) {
+	if len(x.GetFailures()) == 0 || r.change() != "failed" || job.GetFlow() {
+		r.Why, r.Remedy = cleanLine(mask.Replace(x.GetReason())), cleanLine(mask.Replace(x.GetRemedy()))
+	}
+	if cause := x.GetCause(); cause != nil {
+		r.Cause = cleanLine(mask.Replace(render.Cause(cause)))
+		if job.GetFlow() {
+			target, x = cause.GetJobId(), cause.GetExplanation()
+		}
+	}
+	groups := x.GetFailures()
+	if r.Why == "" {
+		for _, g := range groups[:min(len(groups), maxFailureGroups)] {
+			failure := cleanLine(mask.Replace(why.Full(g.ExitCode, g.GetReason(), g.GetStatusReason())))
+			if r.Counts != nil {
+				failure = render.Plural(g.GetCount(), "task") + ": " + failure
+			}
+			r.Failures = append(r.Failures, failure)
+		}
+	}
+	for _, g := range groups {
+		if g.ExitCode != nil && len(g.GetExamples()) > 0 && !strings.ContainsAny(target, ":#") {
+			return fmt.Sprintf("%s:%d", target, g.GetExamples()[0])
+		}
+	}
+	return target
+}
+
+// readLastLine prefers the standard error of a task that has failed, and the standard output of another.
+func readLastLine(ctx context.Context, cfg *Config, task string, succeeded bool, mask *strings.Replacer) string {
+	streams := []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT}
+	if succeeded {
+		slices.Reverse(streams)
+	}
+	for _, stream := range streams {
+		tail := strings.TrimSpace(mask.Replace(terminalCodeRE.ReplaceAllString(string(cfg.ReadTail(ctx, task, stream)), "")))
+		if tail != "" {
+			return cleanLine(tail[strings.LastIndexAny(tail, "\r\n")+1:])
+		}
+	}
+	return ""
+}
+
+// newMask returns a replacer for each line of the secrets of a job and its steps.
+func newMask(keeper *secret.Keeper, spec *volleyv1.JobSpec) (*strings.Replacer, error) {
+	secrets := slices.Clone(spec.GetSecrets())
+	for _, step := range spec.GetFlow().GetSteps() {
+		secrets = append(secrets, step.GetSpec().GetSecrets()...)
+	}
+	var lines, pairs []string
+	for _, s := range secrets {
+		value, err := keeper.Open(s.GetName(), s.GetSealed())
+		if err != nil {
+			return nil, err
+		}
+		for line := range strings.Lines(value) {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+	}
+	slices.SortFunc(lines, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may begin with another
+	for _, line := range lines {
+		if line != "" {
+			pairs = append(pairs, line, "****")
+		}
+	}
+	return strings.NewReplacer(pairs...), nil
+}

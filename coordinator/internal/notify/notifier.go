@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/notify/channel"
+	"github.com/volley-batch/volley/coordinator/internal/reconcile"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/secret"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// messageInterval is the pause after a message: Slack takes one a second.
+	messageInterval = time.Second
+	// The pause after a failed try doubles from minBackoff to maxBackoff. A receiver may ask for up to maxRetryAfter.
+	minBackoff, maxBackoff, maxRetryAfter = time.Second, 10 * time.Minute, 24 * time.Hour
+	// giveUpAfter ends the tries of a message, which may be the only one that the receiver fails on.
+	giveUpAfter = 72 * time.Hour
+)
+
+// AwsBodies returns the body of EventBridge's event for each change of one job or task, or "" if the rule does not
+// match it. Everything matches a nil rule.
+type AwsBodies func(ctx context.Context, rule *volleyv1.AwsRule, events []*volleyv1.Event) ([]string, error)
+
+// Config of a Notifier.
+type Config struct {
+	Engine request.Engine
+	// Send makes one try, as channel.Send does.
+	Send func(context.Context, *volleyv1.Channel, *volleyv1.Notification) error
+	// These are calls of the API.
+	ExplainJob func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error)
+	ListLimits func(context.Context, *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error)
+	// ReadTail returns the end of what a task has printed; nothing if that cannot be read.
+	ReadTail func(ctx context.Context, task string, stream volleyv1.LogStream) []byte
+	// AwsBodies is needed for receivers in the format "aws", and Secrets for jobs that have secrets.
+	AwsBodies AwsBodies
+	Secrets   *secret.Keeper
+	// Log may be nil.
+	Log *slog.Logger
+	// LeaveBacklog leaves what earlier leaders have not delivered to a later one.
+	LeaveBacklog bool
+}
+
+// Notifier empties the outboxes. It is safe for concurrent use, and only Flush and Close block.
+type Notifier struct {
+	cfg        Config
+	deliveries *reconcile.Queue[string] // by receiver
+	scans      *reconcile.Queue[struct{}]
+
+	mu sync.Mutex
+	// attempts has the receivers that this leader has been woken for. Reconfiguring one replaces its value, so that
+	// the outcome of a try at the old address is forgotten.
+	attempts map[string]*attempts
+}
+
+// attempts is how sending to a receiver has gone lately.
+type attempts struct {
+	notBefore time.Time
+	// backoff and failingSince are zero until a try of the current message has failed.
+	backoff      time.Duration
+	failingSince time.Time
+	gone         bool
+}
+
+// recordTry takes the outcome of a try, and reports whether it was the last of its message.
+func (a *attempts) recordTry(err error, interval time.Duration) (settled bool) {
+	refusal, _ := errors.AsType[*channel.Error](err)
+	refusal, now := cmp.Or(refusal, &channel.Error{}), time.Now().Round(0)
+	a.failingSince = cmp.Or(a.failingSince, now)
+	switch {
+	case refusal.Gone:
+		a.gone = true
+	case err == nil, refusal.Permanent, a.backoff == maxBackoff && now.Sub(a.failingSince) >= giveUpAfter:
+		*a = attempts{notBefore: now.Add(interval)}
+		return true
+	default:
+		a.backoff = min(max(2*a.backoff, minBackoff), maxBackoff)
+		a.notBefore = now.Add(max(a.backoff, min(refusal.RetryAfter, maxRetryAfter)))
+	}
+	return false
+}
+
+// New returns a notifier that does nothing until Resume or Release shows it a receiver.
+func New(c Config) *Notifier {
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	n := &Notifier{cfg: c, attempts: map[string]*attempts{}}
+	n.deliveries = reconcile.New(state.MaxReceivers, n.deliverNext)
+	n.scans = reconcile.New(1, (&watcher{cfg: &n.cfg}).scan)
+	return n
+}
+
+// Resume continues the work of the previous leader. Call it in a view.
+func (n *Notifier) Resume(st *state.State) {
+	if n.cfg.LeaveBacklog {
+		return
+	}
+	for _, b := range st.Outboxes().All() {
+		n.wakeReceiver(st, state.OutboxEffect{Receiver: b.Name()})
+	}
+}
+
+// Release takes the effects of a durable batch.
+func (n *Notifier) Release(st *state.State, effects []state.Effect) {
+	for _, e := range effects {
+		if changed, ok := e.(state.OutboxEffect); ok {
+			n.wakeReceiver(st, changed)
+		}
+	}
+}
+
+func (n *Notifier) wakeReceiver(st *state.State, e state.OutboxEffect) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case st.Outboxes().Get(e.Receiver) == nil:
+		delete(n.attempts, e.Receiver)
+	case e.Reconfigured || n.attempts[e.Receiver] == nil:
+		n.attempts[e.Receiver] = &attempts{}
+		n.scans.Wake(struct{}{})
+	}
+	n.deliveries.Wake(e.Receiver)
+}
+
+// attemptsOf returns a receiver's record, which mu guards, and a copy of it. The record is nil if it was not woken.
+func (n *Notifier) attemptsOf(receiver string) (*attempts, attempts) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.attempts[receiver], *cmp.Or(n.attempts[receiver], &attempts{})
+}
+
+// deliverNext makes one try of a receiver's next message.
+func (n *Notifier) deliverNext(ctx context.Context, receiver string) (next time.Time, err error) {
+	record, before := n.attemptsOf(receiver)
+	if record == nil || before.gone {
+		return time.Time{}, nil
+	}
+	if time.Now().Before(before.notBefore) {
+		return before.notBefore, nil
+	}
+	c := &composer{cfg: &n.cfg}
+	err = n.cfg.Engine.View(ctx, func(st *state.State) {
+		if b := st.Outboxes().Get(receiver); b != nil && !b.IsEmpty() {
+			c.outbox, c.cluster = b.Copy(), st.ClusterID()
+		}
+	})
+	if err != nil || c.outbox == nil {
+		return time.Time{}, err
+	}
+	to, seal := c.outbox.GetReceiver(), c.outbox.GetSealed()
+	if seal == nil {
+		seal, err = c.composeNext(ctx)
+		if err != nil {
+			n.cfg.Log.Debug("a notification cannot be composed yet", "receiver", receiver, "error", err)
+			return time.Time{}, err
+		}
+		err = n.journalChange(ctx, to, &journalv1.OutboxChange{Change: &journalv1.OutboxChange_Seal{Seal: seal}})
+	}
+	if err == nil && seal.GetMessage() != nil {
+		err = n.sendMessage(ctx, to, seal.GetMessage(), record)
+	}
+	return time.Now(), err
+}
+
+// sendMessage makes a try, and journals its outcome.
+func (n *Notifier) sendMessage(ctx context.Context, to *volleyv1.Receiver, m *volleyv1.Notification, record *attempts) error {
+	err := n.cfg.Send(ctx, to.GetChannel(), m)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	interval, reason := messageInterval, ""
+	if takesAwsEvents(to) {
+		interval = 0
+	}
+	n.mu.Lock()
+	settled := record.recordTry(err, interval)
+	n.mu.Unlock()
+	if err != nil {
+		reason = cmp.Or(cleanLine(err.Error()), "refused")
+		n.cfg.Log.Warn("a notification was not delivered", "receiver", to.GetName(), "subject", m.GetSubject(), "given_up", settled, "error", reason)
+	}
+	change := &journalv1.OutboxChange{Change: &journalv1.OutboxChange_TryError{TryError: reason}}
+	if settled {
+		change.Change = &journalv1.OutboxChange_Settle{Settle: &journalv1.OutboxSettle{Id: m.GetId(), Error: reason}}
+	}
+	return n.journalChange(ctx, to, change)
+}
+
+// journalChange fails if the receiver has been replaced meanwhile.
+func (n *Notifier) journalChange(ctx context.Context, to *volleyv1.Receiver, change *journalv1.OutboxChange) error {
+	command := outboxCommand(to.GetName(), change)
+	command.Views.Before = func(st *state.State) error {
+		if b := st.Outboxes().Get(to.GetName()); b == nil || b.Receiver != to {
+			return state.ErrConflict
+		}
+		return ctx.Err() // a message that was composed under a cancelled context lacks details
+	}
+	return n.cfg.Engine.DoAll(ctx, []engine.Command{command})[0].Err
+}
+
+func outboxCommand(receiver string, change *journalv1.OutboxChange) engine.Command {
+	change.Receiver = receiver
+	return engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_OutboxChange{OutboxChange: change}}}
+}
+
+// statusOf is called in a view.
+func (n *Notifier) statusOf(b *state.Outbox) *volleyv1.ReceiverStatus {
+	status := b.Status()
+	_, a := n.attemptsOf(b.Name())
+	status.Gone = a.gone
+	if a.backoff > 0 && !a.gone {
+		status.NextTryAt = a.notBefore.UnixMilli()
+	}
+	return status
+}
+
+// Flush waits until each receiver that was woken has all its messages or has failed, or until ctx ends. It returns
+// those that lack some.
+func (n *Notifier) Flush(ctx context.Context) (behind []*volleyv1.ReceiverStatus) {
+	n.mu.Lock()
+	sending := len(n.attempts) > 0
+	n.mu.Unlock()
+	for pause := time.Duration(0); sending; pause = min(pause+time.Millisecond, 20*time.Millisecond) {
+		time.Sleep(pause)
+		err := n.cfg.Engine.View(ctx, func(st *state.State) {
+			behind, sending = nil, false
+			for _, b := range st.Outboxes().All() {
+				record, a := n.attemptsOf(b.Name())
+				if record != nil && (!b.IsEmpty() || b.LastError != "" && !a.notBefore.IsZero()) {
+					behind = append(behind, n.statusOf(b))
+					sending = sending || !b.IsEmpty() && (a.failingSince.IsZero() || b.LastError == "")
+				}
+			}
+		})
+		sending = sending && cmp.Or(err, ctx.Err()) == nil
+	}
+	return behind
+}
+
+// Reset cancels all tries. Call it on loss of leadership.
+func (n *Notifier) Reset() {
+	n.deliveries.Reset()
+	n.scans.Reset()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.attempts)
+}
+
+// Close cancels all tries, and returns when they have ended.
+func (n *Notifier) Close() {
+	n.deliveries.Close()
+	n.scans.Close()
+}

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxLineBytes bounds each text that a user or a receiver has a part in.
+const maxLineBytes = 600
+
+func cleanLine(s string) string { return text.Clip(render.Clean(strings.TrimSpace(s)), maxLineBytes) }
+
+// report is what a message says of one occurrence. Receivers parse its JSON.
+type report struct {
+	occurrence *journalv1.Occurrence
+
+	ID      string    `json:"id"`
+	Type    string    `json:"type"`
+	Time    time.Time `json:"time"`
+	Subject string    `json:"subject"`
+	// Name is that of the step, schedule, node, queue or limit.
+	Name    string `json:"name,omitempty"`
+	JobID   string `json:"job_id,omitempty"`
+	JobName string `json:"job_name,omitempty"`
+	User    string `json:"user,omitempty"`
+	Queue   string `json:"queue,omitempty"`
+	// Index is the first of Count tasks that have changed alike.
+	Index    *uint64           `json:"index,omitempty"`
+	Count    uint64            `json:"count,omitempty"`
+	Counts   *volleyv1.Counts  `json:"counts,omitempty"`
+	Attempt  uint32            `json:"attempt,omitempty"`
+	Node     string            `json:"node,omitempty"`
+	ExitCode *int32            `json:"exit_code,omitempty"`
+	Reason   string            `json:"reason,omitempty"`
+	Folded   map[string]uint64 `json:"folded,omitempty"`
+	Command  string            `json:"command,omitempty"`
+
+	// The rest is set by addDetails.
+	Schedule    string                 `json:"schedule,omitempty"`
+	CancelledBy string                 `json:"cancelled_by,omitempty"`
+	DurationMS  int64                  `json:"duration_ms,omitempty"`
+	Records     *volleyv1.RecordCounts `json:"records,omitempty"`
+	Best        *bestTask              `json:"best,omitempty"`
+	Failures    []string               `json:"failures,omitempty"`
+	Why         string                 `json:"why,omitempty"`
+	Cause       string                 `json:"cause,omitempty"`
+	Remedy      string                 `json:"remedy,omitempty"`
+	LastOutput  string                 `json:"last_output,omitempty"`
+}
+
+type bestTask struct {
+	Metric string  `json:"metric"`
+	Value  float64 `json:"value"`
+	Index  uint64  `json:"index"`
+}
+
+// newReport says what the occurrence alone tells.
+func newReport(id string, o *journalv1.Occurrence) *report {
+	e := cmp.Or(o.GetEvent(), &volleyv1.Event{})
+	r := &report{
+		occurrence: o, ID: id, Type: o.GetType(), Time: time.UnixMilli(o.GetTime()).UTC(), Name: o.GetName(), Reason: cleanLine(o.GetText()),
+		JobID: e.JobId, JobName: e.JobName, User: e.User, Queue: e.Queue, Index: e.Index, Count: e.Count, Counts: e.Counts,
+		Attempt: e.Attempt, Node: e.Node, ExitCode: e.ExitCode,
+	}
+	if e.State == volleyv1.JobState_JOB_STATE_FAILED {
+		r.Reason = cmp.Or(r.Reason, cleanLine(why.Full(e.ExitCode, "", e.StatusReason)))
+	}
+	if len(o.GetFolded()) > 0 {
+		r.Folded = map[string]uint64{}
+		for _, f := range o.GetFolded() {
+			r.Folded[f.GetType()] = f.GetCount()
+		}
+		r.Subject, r.Command = "Too many events were waiting, so these were only counted: "+describeCounts(r.Folded), "volley events"
+		return r
+	}
+	subject, command := r.nameSubject()
+	r.Subject, r.Command = cleanLine(subject+" "+r.verb()), command
+	return r
+}
+
+// change is the second part of the type.
+func (r *report) change() string { return r.Type[strings.IndexByte(r.Type, '.')+1:] }
+
+func (r *report) isGoodNews() bool { return r.change() == "started" || r.change() == "succeeded" }
+
+// urgency puts trouble before good news in a digest, and jobs before their tasks.
+func (r *report) urgency() (n int) {
+	if r.Folded != nil {
+		n += 4
+	}
+	if !r.isGoodNews() {
+		n += 2
+	}
+	if r.Index == nil {
+		n++
+	}
+	return n
+}
+
+// target is the id of its job, or of the first of its tasks.
+func (r *report) target() string {
+	return render.EventSubject(&volleyv1.Event{JobId: r.JobID, Index: r.Index, MultiNode: r.occurrence.GetEvent().GetMultiNode()})
+}
+
+// nameSubject returns what the report is about, and the command that shows more of it.
+func (r *report) nameSubject() (subject, command string) {
+	command = "volley why " + r.target()
+	if r.isGoodNews() {
+		command = "volley show " + r.target()
+	}
+	switch noun, _, _ := strings.Cut(r.Type, "."); noun {
+	case "job":
+		return fmt.Sprintf("Job %s (%s)", r.JobID, r.JobName), command
+	case "task":
+		subject = "Task"
+		if r.Count > 1 {
+			subject = "Tasks"
+		}
+		return fmt.Sprintf("%s %s (%s)", subject, render.EventSubject(r.occurrence.GetEvent()), r.JobName), command
+	case "step":
+		return fmt.Sprintf("Step %s of flow %s (%s)", r.Name, r.JobID, r.JobName), "volley show " + r.JobID
+	case "node":
+		return "Node " + r.Name, "volley nodes"
+	case "queue":
+		return "Queue " + r.Name, command
+	case "limit":
+		return "Limit " + r.Name, "volley limit show " + r.Name
+	default:
+		return "Schedule " + r.Name, "volley schedule show " + r.Name
+	}
+}
+
+func (r *report) verb() string {
+	switch change := r.change(); change {
+	case "started", "succeeded", "failed", "cancelled":
+		return change
+	case "changed":
+		return "is " + render.Enum(r.occurrence.GetEvent().GetState())
+	default:
+		return "is " + change
+	}
+}
+
+// describe returns the lines that follow the subject.
+func (r *report) describe() string {
+	var lines []string
+	addLine := func(label, value string) {
+		if value != "" {
+			lines = append(lines, label+": "+render.Clean(value))
+		}
+	}
+	if len(r.Failures) == 0 || r.occurrence.GetEvent().GetCancelled() {
+		addLine("Reason", r.Reason)
+	}
+	addLine("Cancelled by", r.CancelledBy)
+	if c := r.Records; c != nil {
+		addLine("Records", fmt.Sprintf("%s, of which %s failed", render.Count(c.GetTotal()), render.Count(c.GetFailed())))
+	} else if c := r.Counts; c != nil && r.change() != "started" && r.change() != "cancelled" {
+		addLine("Tasks", fmt.Sprintf("%s succeeded, %s failed", render.Count(c.GetSucceeded()), render.Count(c.GetFailed())))
+	}
+	for _, failure := range r.Failures {
+		addLine("Failed", failure)
+	}
+	if r.Attempt > 1 {
+		addLine("Attempts", render.Count(int(r.Attempt)))
+	}
+	addLine("Why", r.Why)
+	addLine("Cause", r.Cause)
+	addLine("Remedy", r.Remedy)
+	addLine("Last output", r.LastOutput)
+	if b := r.Best; b != nil {
+		addLine("Best", fmt.Sprintf("%s = %s (task %d)", b.Metric, render.Number(b.Value), b.Index))
+	}
+	if r.DurationMS > 0 {
+		addLine("Duration", render.Duration(time.Duration(r.DurationMS)*time.Millisecond))
+	}
+	addLine("Schedule", r.Schedule)
+	addLine("User", r.User)
+	addLine("More", r.Command)
+	return strings.Join(lines, "\n")
+}

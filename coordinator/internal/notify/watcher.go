@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/scheduler"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/render"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// The types of occurrences that are no change of the state.
+const (
+	jobStuck       = "job.stuck"
+	queueBlocked   = "queue.blocked"
+	limitExhausted = "limit.exhausted"
+)
+
+const (
+	defaultStuckAfter = 30 * time.Minute
+	// blockedAfter outlasts the restart of a queue's only node.
+	blockedAfter = 5 * time.Minute
+	// scanInterval grows to scanShare times what a scan has cost the engine's loop.
+	scanInterval, scanShare = 5 * time.Second, 100
+	// jobsPerView bounds how long a scan holds the engine's loop at a time.
+	jobsPerView = 1000
+)
+
+// watcher finds stuck jobs, blocked queues and exhausted limits. It scans while there are receivers.
+type watcher struct {
+	cfg *Config
+	now time.Time
+	// progress has the jobs that this scan has looked at, and lastProgress those of the one before.
+	progress, lastProgress map[uint64]progress
+	// blockedSince is by queue.
+	blockedSince map[string]time.Time
+	// commands are journaled after the view that has found them.
+	commands []engine.Command
+}
+
+// progress is when a job was last seen to move, and its ended attempts and tasks by then.
+type progress struct {
+	at    time.Time
+	ended uint64
+}
+
+func (w *watcher) scan(ctx context.Context, _ struct{}) (next time.Time, err error) {
+	w.now, w.lastProgress, w.progress = time.Now(), w.progress, map[uint64]progress{}
+	var hasReceivers, wantsLimits bool
+	busy, err := w.viewAndJournal(ctx, func(st *state.State) {
+		hasReceivers, wantsLimits = len(st.Outboxes().All()) > 0, anyWants(st, limitExhausted)
+		w.setConditions(st, queueBlocked, w.findBlockedQueues(st))
+	})
+	if err != nil || !hasReceivers {
+		return time.Time{}, err
+	}
+	if wantsLimits {
+		err = w.scanLimits(ctx)
+	}
+	for after, more := uint64(0), true; more && err == nil; {
+		var took time.Duration
+		took, err = w.viewAndJournal(ctx, func(st *state.State) { after, more = w.scanJobs(st, after) })
+		busy += took
+	}
+	w.lastProgress = nil
+	return time.Now().Add(max(scanInterval, scanShare*busy)), err
+}
+
+// viewAndJournal returns how long find has taken.
+func (w *watcher) viewAndJournal(ctx context.Context, find func(*state.State)) (took time.Duration, err error) {
+	w.commands = nil
+	err = w.cfg.Engine.View(ctx, func(st *state.State) {
+		begin := time.Now()
+		find(st)
+		took = time.Since(begin)
+	})
+	if err == nil {
+		w.cfg.Engine.DoAll(ctx, w.commands) // the next scan finds again what has failed
+	}
+	return took, err
+}
+
+func anyWants(st *state.State, occurrenceType string) bool {
+	return slices.ContainsFunc(st.Outboxes().All(), func(b *state.Outbox) bool { return b.Wants(occurrenceType) })
+}
+
+func (w *watcher) raiseOnce(b *state.Outbox, o *journalv1.Occurrence) {
+	if !b.Told()[o.GetCondition()] {
+		w.commands = append(w.commands, outboxCommand(b.Name(), &journalv1.OutboxChange{Change: &journalv1.OutboxChange_Raise{Raise: o}}))
+	}
+}
+
+// setConditions raises the conditions of a type that hold, by name, and clears the others. A nil one is neither.
+func (w *watcher) setConditions(st *state.State, occurrenceType string, holding map[string]*journalv1.Occurrence) {
+	prefix := occurrenceType + " "
+	for _, b := range st.Outboxes().All() {
+		if !b.Wants(occurrenceType) {
+			continue
+		}
+		for name, o := range holding {
+			if o != nil {
+				o.Type, o.Name, o.Condition = occurrenceType, name, prefix+name
+				w.raiseOnce(b, o)
+			}
+		}
+		for condition := range b.Told() {
+			name, ofType := strings.CutPrefix(condition, prefix)
+			if _, holds := holding[name]; ofType && !holds {
+				w.commands = append(w.commands, outboxCommand(b.Name(), &journalv1.OutboxChange{Change: &journalv1.OutboxChange_Clear{Clear: condition}}))
+			}
+		}
+	}
+}
+
+// findBlockedQueues returns the queues with a job that would not start even if all other work ended.
+func (w *watcher) findBlockedQueues(st *state.State) map[string]*journalv1.Occurrence {
+	blocked, before := map[string]*journalv1.Occurrence{}, w.blockedSince
+	w.blockedSince = map[string]time.Time{}
+	if !anyWants(st, queueBlocked) {
+		return nil
+	}
+	for _, class := range st.Classes() {
+		queue, first := class.Key.Queue, st.Job(class.Jobs()[0])
+		if _, found := blocked[queue]; found || scheduler.BlockCauseOf(st, first) == volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED {
+			continue
+		}
+		blocked[queue], w.blockedSince[queue] = nil, cmp.Or(before[queue], w.now)
+		if w.now.Sub(w.blockedSince[queue]) >= blockedAfter {
+			blocked[queue] = &journalv1.Occurrence{Job: first.ID}
+		}
+	}
+	return blocked
+}
+
+func (w *watcher) scanLimits(ctx context.Context) error {
+	list, err := w.cfg.ListLimits(ctx, &volleyv1.ListLimitsRequest{})
+	if err != nil {
+		return err
+	}
+	exhausted := map[string]*journalv1.Occurrence{}
+	for _, info := range list.GetLimits() {
+		limit := info.GetLimit()
+		if info.GetWaiting() > 0 { // a budget that is used as fast as it refills has not recovered
+			exhausted[limit.GetName()] = nil
+		}
+		if limit.GetNonReplenishable() && render.FreeSlots(info) == 0 {
+			exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its stock is used up"}
+		}
+		for i, rate := range limit.GetRates() {
+			if render.UsedUp(info, i) {
+				exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its budget of " + render.Rate(rate) + " is used up"}
+			}
+		}
+	}
+	_, err = w.viewAndJournal(ctx, func(st *state.State) { w.setConditions(st, limitExhausted, exhausted) })
+	return err
+}
+
+// scanJobs looks at some jobs after the given one, and returns the last of them.
+func (w *watcher) scanJobs(st *state.State, after uint64) (last uint64, more bool) {
+	if st.LiveJobs() == 0 {
+		return 0, false
+	}
+	left, wantedOfAll := jobsPerView, anyWants(st, jobStuck)
+	for id := range st.JobIndex().All().Above(after) {
+		j := st.Job(id)
+		if j.Live() && !j.IsCompanion() && !j.IsPointJob() && (wantedOfAll || j.Spec.GetNotify() != nil || j.Spec.GetStepOf() != nil) {
+			w.raiseIfStuck(st, j)
+		}
+		left--
+		if left == 0 {
+			return id, true
+		}
+	}
+	return 0, false
+}
+
+// raiseIfStuck tells of the flow if the job is a step.
+func (w *watcher) raiseIfStuck(st *state.State, j *state.Job) {
+	idle, whole, step := w.now.Sub(w.lastMove(st, j)), j, ""
+	if flow := st.Job(j.Spec.GetStepOf().GetJob()); flow != nil {
+		whole, step = flow, flow.Spec.GetFlow().GetSteps()[j.Spec.GetStepOf().GetIndex()].GetName()
+	}
+	for _, b := range st.Outboxes().All() {
+		ask := cmp.Or(b.FindAsk(j.Spec.GetNotify(), jobStuck, false), b.FindAsk(whole.Spec.GetNotify(), jobStuck, false))
+		if (ask != nil || b.Wants(jobStuck)) && idle.Milliseconds() >= cmp.Or(ask.GetStuckAfterMs(), defaultStuckAfter.Milliseconds()) {
+			w.raiseOnce(b, &journalv1.Occurrence{
+				Type: jobStuck, Job: whole.ID, Name: step, Condition: state.JobCondition(jobStuck, whole), Text: "no progress for " + render.Duration(idle.Round(time.Second)),
+			})
+		}
+	}
+}
+
+// lastMove returns when a job, or one that it waits for, was last seen to move. A flow always does: it waits for
+// times and events on purpose, and its steps are looked at by themselves.
+func (w *watcher) lastMove(st *state.State, j *state.Job) time.Time {
+	if p, done := w.progress[j.ID]; done {
+		return p.at
+	}
+	counts := j.Counts()
+	attempts, _ := j.UninterruptedAttempts()
+	ended := attempts + counts.GetSucceeded() + counts.GetFailed()
+	p, known := w.lastProgress[j.ID]
+	if !known || p.ended != ended || counts.GetRunning() > 0 || j.Spec.GetFlow() != nil {
+		p = progress{w.now, ended}
+	}
+	w.progress[j.ID] = p
+	awaited := []*state.Job{st.LiveCompanion(j)}
+	for _, d := range j.Depends() {
+		awaited = append(awaited, st.Job(d.GetJob()))
+	}
+	for _, other := range awaited {
+		if other == nil || other.Terminal() || counts.GetRunnable() > 0 {
+			continue
+		}
+		if at := w.lastMove(st, other); at.After(p.at) {
+			p.at = at
+		}
+	}
+	w.progress[j.ID] = p
+	return p.at
+}
