@@ -65,6 +65,8 @@ type Config struct {
 	Cluster *Cluster
 	// HoldSchedules keeps schedules from firing, in a coordinator that runs only as long as a command.
 	HoldSchedules bool
+	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
+	LeaveNotifications bool
 	// WorkerLease, ReconnectGrace, ProbeGrace, ReturnGrace, KeepAge and KeepJobs:
 	// see engine.Options.
 	WorkerLease    time.Duration

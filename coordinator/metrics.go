@@ -59,6 +59,9 @@ var (
 	gaveUpDesc          = desc("gang_searches_given_up_total", "Placement searches for a multi-node job that hit their step limit.")
 	preemptedDesc       = desc("preempted_tasks_total", "Tasks that were stopped for other jobs.")
 	preemptedLostDesc   = desc("preempted_unsaved_seconds_total", "Work that those tasks had not saved when they were told to stop.")
+	notifyWaitingDesc   = desc("notification_events_waiting", "Events that a receiver has yet to be told.", "receiver")
+	notifySentDesc      = desc("notifications_sent_total", "Messages that were delivered.", "receiver")
+	notifyFailedDesc    = desc("notifications_failed_total", "Messages that were given up.", "receiver")
 	nodesDesc           = desc("nodes", "Nodes by state.", "state")
 	devicesDesc         = desc("devices", "GPUs by pool and state, without those of lost or departed nodes.", "pool", "state")
 	allocatedDesc       = desc("devices_given", "GPUs allocated to tasks; shares count as fractions.", "pool")
@@ -70,7 +73,7 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range slices.Concat(userDescs.all(), groupDescs.all(), []*prometheus.Desc{
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
 		lowSpaceDesc, gaveUpDesc, preemptedDesc, preemptedLostDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
-		quotaDesc, quotaUsedDesc,
+		quotaDesc, quotaUsedDesc, notifyWaitingDesc, notifySentDesc, notifyFailedDesc,
 	}) {
 		to <- d
 	}
@@ -80,8 +83,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	counter := func(d *prometheus.Desc, v float64) {
-		to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v)
+	counter := func(d *prometheus.Desc, v float64, labels ...string) {
+		to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
 	st := c.engine.Journal().Stats()
 	gauge(leaderDesc, boolMetric(c.engine.Leading()))
@@ -112,6 +115,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	counter(preemptedLostDesc, float64(t.preemptedLostMS)/1000)
 	exportShares(t.shares, gauge)
 	exportQuotas(t.quotas, gauge)
+	for _, r := range t.receivers {
+		gauge(notifyWaitingDesc, float64(r.GetWaiting()), r.GetReceiver().GetName())
+		counter(notifySentDesc, float64(r.GetSent()), r.GetReceiver().GetName())
+		counter(notifyFailedDesc, float64(r.GetFailed()), r.GetReceiver().GetName())
+	}
 	for name, n := range t.nodes {
 		gauge(nodesDesc, float64(n), name)
 	}
@@ -149,6 +157,8 @@ type stateMetrics struct {
 	queues  map[string]*queueTally
 	shares  []*volleyv1.ShareInfo
 	quotas  []*volleyv1.QuotaInfo
+
+	receivers []*volleyv1.ReceiverStatus
 }
 
 type poolTally struct {
@@ -206,6 +216,9 @@ func nodeStatusLabel(w *state.Worker) string {
 func (t *stateMetrics) collect(st *state.State) {
 	t.cluster, t.shares, t.quotas = st.ClusterID(), scheduler.ShareInfos(st), st.Quotas().List()
 	t.preempted, t.preemptedLostMS = st.Preemptions().Totals()
+	for _, b := range st.Outboxes().All() {
+		t.receivers = append(t.receivers, b.Status())
+	}
 	for _, w := range st.Workers() {
 		t.nodes[nodeStatusLabel(w)]++
 		if len(w.Devices()) == 0 || w.Status == state.NodeLost || w.Status == state.NodeLeft {

@@ -259,6 +259,7 @@ var otherCalls = strings.Fields(`
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	PutSchedule GetSchedule ListSchedules PauseSchedule RunSchedule DeleteSchedule
 	ListPools PutPool DeletePool
+	ListReceivers PutReceiver DeleteReceiver TestReceiver
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 

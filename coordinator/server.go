@@ -228,6 +228,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		s.portMux.revocations.Store(s.auth.Revocations)
 	}
 	a.Engine, a.Events = s.engine, e.Events
+	a.LeaveNotifications, a.Log = c.LeaveNotifications, c.Logger
 	a.LeadingSince = s.engine.LeadingSince
 	a.Histories = s.dispatch.Histories()
 	a.HoldSchedules = c.HoldSchedules
@@ -520,6 +521,12 @@ func (s *Server) AwaitFollowers(ctx context.Context) {
 	if s.api != nil {
 		s.api.Watches.AwaitFollowers(ctx)
 	}
+}
+
+// FlushNotifications waits for the notifications that are being sent, until ctx ends. It returns the receivers that
+// have not got theirs. Call it before stopping the worker that has the output, and before Close.
+func (s *Server) FlushNotifications(ctx context.Context) []*volleyv1.ReceiverStatus {
+	return s.api.Notifier.Flush(ctx)
 }
 
 // flushTime is how long connections get to deliver their last responses. A

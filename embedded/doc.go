@@ -27,7 +27,8 @@
 // another process is just starting or stopping, and for ten if the last owner has died on another
 // machine. Close blocks until the worker has stopped its
 // tasks, which may take their grace period, and the journal is closed. It first waits up to two
-// seconds for other processes to read the final state of the jobs that they follow.
+// seconds for other processes to read the final state of the jobs that they follow, and up to five
+// for notifications.
 //
 // # Durability
 //

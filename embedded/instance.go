@@ -296,6 +296,9 @@ func (in *Instance) Close() error {
 		in.owner.srv.AwaitFollowers(ctx)
 		cancel()
 	}
+	if in.owner != nil {
+		in.owner.flushNotifications()
+	}
 	tasksGoOn := false
 	if in.worker != nil {
 		tasksGoOn = in.keepTasks && in.worker.agent.HasApart()

@@ -60,6 +60,9 @@ type Config struct {
 
 	// OnImagesBusy is called if the worker has waited a second for another process's LocalImages. It may be nil.
 	OnImagesBusy func()
+
+	// OnUndelivered is called by Close for each receiver that has not got its notifications. It may be nil.
+	OnUndelivered func(*volleyv1.ReceiverStatus)
 	// OnUnresponsive is called once, on its own goroutine, if the owner has not answered for five
 	// seconds. The owner may be suspended, and Open keeps waiting. pid is 0 if unknown. Default:
 	// nothing.

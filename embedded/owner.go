@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
 
@@ -25,6 +27,8 @@ type owner struct {
 	done chan struct{}
 	// listen is Config.Listen. If it is set, other workers may join.
 	listen string
+
+	onUndelivered func(*volleyv1.ReceiverStatus)
 }
 
 // startOwner starts the coordinator and the worker in this process, which holds the lock.
@@ -45,6 +49,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	srv, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
+		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	})
 	if err != nil {
 		return nil, &Error{What: "the coordinator cannot start", Err: err}
@@ -56,7 +61,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	cl := client.New(srv.Conn())
 	in = &Instance{
 		dir: d, client: cl, logs: localLogs{dir: d, client: cl}, endpoint: ep, firstFailure: newFirstFailure(),
-		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen},
+		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen, onUndelivered: c.OnUndelivered},
 	}
 	go in.owner.watch(in.fail)
 	// Create the agent first, without starting it: the results that a killed owner's worker has
@@ -98,6 +103,19 @@ func (o *owner) watch(fail func(what string, err error)) {
 	case <-o.lock.Lost():
 		fail("", o.lock.Check())
 	case <-o.done:
+	}
+}
+
+// notificationTimeout is how long a command waits at its end for its notifications.
+const notificationTimeout = 5 * time.Second
+
+func (o *owner) flushNotifications() {
+	ctx, cancel := context.WithTimeout(context.Background(), notificationTimeout)
+	defer cancel()
+	for _, receiver := range o.srv.FlushNotifications(ctx) {
+		if o.onUndelivered != nil {
+			o.onUndelivered(receiver)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // app is what all commands share: the streams, the global flags, and the connection to a
@@ -333,7 +335,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 			fmt.Fprintf(a.err, "%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)\n", dir, owner, render.Duration(left.Round(time.Second)))
 		},
 		OnImagesBusy: func() { fmt.Fprintf(a.err, "`volley image` is at work in %s; waiting (Ctrl-C to stop)\n", dir) },
-		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(),
+		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(), OnUndelivered: a.warnOfUndelivered,
 	})
 	if err != nil {
 		if temporary != "" {
@@ -350,6 +352,14 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 // warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.
 func (a *app) warnOfUnseenGPUs(warning string) {
 	a.unseenGPUs.Do(func() { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), warning) })
+}
+
+func (a *app) warnOfUndelivered(r *volleyv1.ReceiverStatus) {
+	warning := fmt.Sprintf("a message to %s was not delivered: %s", r.GetReceiver().GetName(), cmp.Or(r.GetLastError(), "no answer yet"))
+	if r.GetWaiting() > 0 {
+		warning += "; the next `volley run` or `volley dev` here tries again"
+	}
+	fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), warning)
 }
 
 // warnOwnerUnresponsive explains the wait while the directory's owner does not answer.

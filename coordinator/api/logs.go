@@ -3,6 +3,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"strconv"
@@ -80,6 +81,26 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 		// By number, since the name may come to mean another job.
 		id, after = at.id(), at.attempt
 	}
+}
+
+// readTail returns the end of a stream of a task's last attempt; nothing if that cannot be read.
+func (s *logService) readTail(ctx context.Context, task string, stream volleyv1.LogStream) (tail []byte) {
+	const tailBytes = 16 << 10
+	req := &volleyv1.ReadLogsRequest{JobId: task, Streams: []volleyv1.LogStream{stream}}
+	at, err := s.findAttempt(ctx, task, req, 0)
+	if err == nil && at.attempt > 0 {
+		err = s.fetcher.copyAttempt(ctx, req, at, tailBytes, nil, func(_ volleyv1.LogStream, b []byte) error {
+			tail = append(tail, b...)
+			return nil
+		})
+	}
+	if err != nil {
+		return nil
+	}
+	if len(tail) >= tailBytes { // its first line may begin within a secret, which could not be masked
+		_, tail, _ = bytes.Cut(bytes.ReplaceAll(tail, []byte("\r"), []byte("\n")), []byte("\n"))
+	}
+	return tail
 }
 
 // sendExcerpt answers a request with a query.

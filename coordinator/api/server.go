@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +16,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/grower"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
+	"github.com/volley-batch/volley/coordinator/internal/notify"
+	"github.com/volley-batch/volley/coordinator/internal/notify/channel"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -95,6 +98,12 @@ type Config struct {
 	AwsSpec schedules.AwsSpecFunc
 	// HoldSchedules keeps schedules from firing. They can be changed, and run by hand.
 	HoldSchedules bool
+	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
+	LeaveNotifications bool
+	// AwsBodies makes the notifications in the format "aws".
+	AwsBodies notify.AwsBodies
+	// Log may be nil.
+	Log *slog.Logger
 }
 
 // Server assembles the gRPC services for clients. It is safe for concurrent
@@ -104,6 +113,8 @@ type Server struct {
 	Outputs *OutputStore
 	Watches *WatchService
 	Aws     *AwsCache
+
+	Notifier *notify.Notifier
 
 	jobs    jobService
 	cluster *clusterService
@@ -200,6 +211,11 @@ func New(c Config) *Server {
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
 	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
+	s.Notifier = notify.New(notify.Config{
+		Engine: c.Engine, Send: channel.Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
+		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
+	})
+	s.drivers = append(s.drivers, s.Notifier)
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
 		s.drivers = append(s.drivers, s.schedules.driver)
@@ -215,6 +231,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterOutputServiceServer(r, s.outputs)
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
+	volleyv1.RegisterNotifyServiceServer(r, notify.Service{Notifier: s.Notifier})
 	volleyv1.RegisterQueueServiceServer(r, s.queues)
 	volleyv1.RegisterPoolServiceServer(r, s.pools)
 	volleyv1.RegisterShareServiceServer(r, s.shares)

@@ -109,7 +109,7 @@ func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJ
 func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 	spec := req.GetSpec()
 	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(spec.GetProvenance().GetWatched()) > 0 || len(requestLimits(spec)) > 0 ||
-		spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
+		len(spec.GetNotify()) > 0 || spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
 }
 
 // admit gives a job its journal entry, or settles it.
@@ -127,6 +127,10 @@ func (s *submitter) admit(ctx context.Context, who request.Caller, job *submissi
 	}
 	if job.req.GetCompletesJob() != "" {
 		job.op, job.response, job.err = s.prepareCompletion(ctx, who, job.req)
+		return
+	}
+	if err := notify.CheckAsks(ctx, s.engine, job.req.GetSpec()); err != nil {
+		job.response, job.err = s.refuseUnlessSubmitted(ctx, who, key, err)
 		return
 	}
 	if job.err = checkClientSpec(job.req.GetSpec()); job.err == nil {
@@ -380,6 +384,7 @@ func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, r
 	}
 	spec.Name, spec.Queue, spec.Group, spec.Priority, spec.Placement = old.GetName(), old.GetQueue(), old.GetGroup(), old.GetPriority(), old.GetPlacement()
 	spec.StepOf, spec.Firing, spec.Notify, spec.Flow = old.GetStepOf(), old.GetFiring(), old.GetNotify(), nil
+	spec.Notify = old.GetNotify()
 	spec.DependsOn, spec.Secrets = job.dependencies, nil // by now a name may mean a newer job
 	op, err := s.prepareEntry(ctx, who, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: old.GetDeferred().GetReuse(), KeepDone: old.GetDeferred().GetKeepDone()})
 	if err != nil {

@@ -141,6 +141,12 @@ func auditObject(m any) string {
 		return fmt.Sprintf("policy open=%t half_life_ms=%d reclaim_pools=%s", p.GetOpen(), p.GetHalfLifeMs(), strings.Join(p.GetReclaimPools(), ","))
 	case *volleyv1.PutQueueRequest:
 		return describeQueue(m.GetQueue())
+	case *volleyv1.PutReceiverRequest:
+		return "receiver " + truncate(m.GetReceiver().GetName())
+	case *volleyv1.DeleteReceiverRequest:
+		return "receiver " + truncate(m.GetName())
+	case *volleyv1.TestReceiverRequest:
+		return "receiver " + truncate(m.GetName())
 	case *volleyv1.PutPoolRequest:
 		return describePool(m.GetPool())
 	case *volleyv1.DeletePoolRequest:

@@ -88,6 +88,11 @@ var accessRules = map[string]accessRule{
 	queues + "PutQueue":    {minRole: pki.Operator, writes: true},
 	queues + "DeleteQueue": {minRole: pki.Operator, writes: true},
 
+	volleyv1.NotifyService_ListReceivers_FullMethodName:  {minRole: pki.Viewer},
+	volleyv1.NotifyService_PutReceiver_FullMethodName:    {minRole: pki.Operator, writes: true},
+	volleyv1.NotifyService_DeleteReceiver_FullMethodName: {minRole: pki.Operator, writes: true},
+	volleyv1.NotifyService_TestReceiver_FullMethodName:   {minRole: pki.Operator, writes: true},
+
 	pools + "ListPools":  {minRole: pki.Viewer},
 	pools + "PutPool":    {minRole: pki.Operator, writes: true},
 	pools + "DeletePool": {minRole: pki.Operator, writes: true},

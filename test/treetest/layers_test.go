@@ -171,6 +171,15 @@ var layers = []layer{
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
 	},
 	{
+		folder: "coordinator/internal/notify",
+		allow: []string{
+			"proto", "internal", "coordinator/state", "coordinator/scheduler", "coordinator/engine", "coordinator/auth",
+			"coordinator/internal/request", "coordinator/internal/jobspec", "coordinator/internal/reconcile", "coordinator/internal/notify/channel",
+		},
+		tests:  []string{"coordinator/journal"},
+		reason: "it reads outboxes from the state, and learns the rest through calls of the API that it is given",
+	},
+	{
 		folder: "coordinator/internal/grower",
 		allow: []string{
 			"proto", "internal", "internal/data/dataset", "coordinator/state",
@@ -206,7 +215,7 @@ var layers = []layer{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/schedules",
+			"coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/schedules",
 			"coordinator/internal/livehistory",
 			"coordinator/auth",
 		},

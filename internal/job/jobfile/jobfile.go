@@ -192,6 +192,7 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 			}
 		}
 	}
+	addReceivers(f.Spec, o.Notify)
 	var written *volleyv1.JobSpec
 	if o.Register {
 		written = proto.CloneOf(f.Spec)
