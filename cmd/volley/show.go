@@ -130,6 +130,9 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("command", "%s", commandLine(d.Spec))
 	f.add("commit", "%s", commitText(d.Spec.GetProvenance()))
 	addDefinitionFacts(&f, d)
+	if firing := d.Spec.GetFiring(); firing != nil {
+		f.add("schedule", "%s, for %s, due %s", firing.GetSchedule(), firing.GetDay(), render.Time(firing.GetTime()))
+	}
 	addContainerFacts(&f, d.Spec.GetContainer())
 	f.add("created", "%s", render.Time(j.CreatedAt))
 	if j.StartedAt > 0 {

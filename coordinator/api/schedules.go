@@ -5,6 +5,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -56,7 +57,9 @@ func (s *scheduleService) PutSchedule(ctx context.Context, req *volleyv1.PutSche
 			anchorRate(op.Schedule.Timetable, cmp.Or(old.GetCreatedAt(), entry.GetTimeMs()))
 			return nil
 		},
-		After: func(st *state.State, _ state.Result) { stored = describeSchedule(st, request.RightsOf(ctx), st.Schedules().Copy(key)) },
+		After: func(st *state.State, _ state.Result) {
+			stored = describeSchedule(st, request.RightsOf(ctx), st.Schedules().Copy(key))
+		},
 	}}})
 	if err := outcomes[0].Err; err != nil {
 		return nil, request.ToStatus(err)
@@ -104,7 +107,9 @@ func checkSchedule(s *volleyv1.Schedule) error {
 	if err == nil {
 		_, err = timetable.Check(time.Now())
 	}
-	if err != nil {
+	if e, ok := errors.AsType[*calendar.Error](err); ok {
+		return request.Invalid("schedule.%s: %v", e.Key, e.Err)
+	} else if err != nil {
 		return request.Invalid("schedule: %v", err)
 	}
 	return nil

@@ -216,6 +216,13 @@ func (s *Submitter) Register(ctx context.Context, j *Job) (*volleyv1.Definition,
 	return d, j.withSourcePosition(err)
 }
 
+// Schedule uploads a job that was loaded with Options.Stored, and creates or replaces its schedule.
+func (s *Submitter) Schedule(ctx context.Context, j *Job) (*volleyv1.PutScheduleResponse, error) {
+	j.Schedule.Spec = j.Spec
+	r, err := s.Client.PutSchedule(ctx, j.Schedule, j.submission.Files, j.submission.Blobs)
+	return r, j.withSourcePosition(err)
+}
+
 // Plan asks which tasks have to run if earlier results are reused, and why.
 func (s *Submitter) Plan(ctx context.Context, j *Job) (plan *volleyv1.PlanJobResponse, err error) {
 	err = s.withRetry(ctx, func() (err error) {

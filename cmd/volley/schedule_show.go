@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func newScheduleLsCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "ls",
+		Short: "List schedules",
+		Long:  "List the schedules of all users with their next and last run. A FAILING one could not\nsubmit its last job, or does not know its next time.",
+		Args:  cobra.NoArgs,
+	}
+	return listCommand(a, c, "schedules", scheduleListing, func(ctx context.Context, s *session, _ []string) ([]*volleyv1.ScheduleStatus, error) {
+		list, err := s.Schedules(ctx)
+		if err == nil && len(list) > 0 {
+			err = warnIfSchedulesHeld(ctx, a, s)
+		}
+		return list, err
+	})
+}
+
+func scheduleListing(now time.Time) render.Listing[*volleyv1.ScheduleStatus] {
+	type row = *volleyv1.ScheduleStatus
+	return render.Listing[row]{
+		Name: fullScheduleName,
+		Columns: []render.Column[row]{
+			{Name: "SCHEDULE", Cell: func(s row) string { return s.GetSchedule().GetName() }},
+			{Name: "USER", Varied: true, Cell: func(s row) string { return cmp.Or(s.GetUser(), "-") }},
+			{Name: "STATE", Cell: scheduleState},
+			{Name: "NEXT", Cell: func(s row) string { return scheduleTime(s, s.GetNextTime()) }},
+			{Name: "LAST", Cell: func(s row) string { return render.Ago(lastScheduleRun(s).GetTime(), now) }},
+			{Name: "JOB", Sparse: true, Cell: func(s row) string { return numberUnlessZero(lastScheduleRun(s).GetJob()) }},
+			{Name: "OUTCOME", Sparse: true, Cell: func(s row) string { return scheduleRunOutcome(lastScheduleRun(s)) }},
+			{Name: "QUEUED", Sparse: true, Right: true, Cell: func(s row) string { return numberUnlessZero(uint64(s.GetQueuedCount())) }},
+			{Name: "REASON", Sparse: true, Cell: func(s row) string { return cmp.Or(s.GetTimetableError(), lastScheduleRun(s).GetReason()) }},
+		},
+	}
+}
+
+func scheduleRunListing(s *volleyv1.ScheduleStatus) render.Listing[*volleyv1.ScheduleRun] {
+	type row = *volleyv1.ScheduleRun
+	job := func(r row) string { return numberUnlessZero(r.GetJob()) }
+	return render.Listing[row]{
+		Name: func(r row) string { return cmp.Or(job(r), r.GetDay()) },
+		Columns: []render.Column[row]{
+			{Name: "DAY", Cell: row.GetDay},
+			{Name: "TIME", Cell: func(r row) string { return scheduleTime(s, r.GetTime()) }},
+			{Name: "CAUSE", Cell: func(r row) string { return enumWord(r.GetCause(), "timetable") }},
+			{Name: "JOB", Sparse: true, Cell: job},
+			{Name: "OUTCOME", Cell: scheduleRunOutcome},
+			{Name: "REASON", Sparse: true, Cell: row.GetReason},
+		},
+	}
+}
+
+func newScheduleShowCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:               "show NAME",
+		Short:             "Describe a schedule and its last runs",
+		Long:              "Describe a schedule, and list its last 30 runs: their jobs, or why they have none.",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: remoteCompleter(a, 1, offerSchedules),
+	}
+	ask := func(ctx context.Context, s *session, args []string) (*volleyv1.ScheduleStatus, error) {
+		found, err := s.Schedule(ctx, args[0])
+		if err != nil {
+			return nil, err
+		}
+		return found, warnIfSchedulesHeld(ctx, a, s)
+	}
+	return showCommand(a, c, "table, json or yaml", ask, func(s *volleyv1.ScheduleStatus, _ render.Format) error {
+		f, schedule := scheduleFacts(s, a.outStyle()), s.GetSchedule()
+		f.add("command", "%s", commandLine(schedule.GetSpec()))
+		f.add("overlap", "%s", enumWord(schedule.GetOverlap(), "skip"))
+		f.add("missed", "%s", enumWord(schedule.GetMissed(), "last"))
+		if ms := schedule.GetWithinMs(); ms > 0 {
+			f.add("within", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
+		}
+		f.add("created", "%s by %s", render.Time(s.GetCreatedAt()), render.Clean(cmp.Or(s.GetUser(), s.GetSubmitter().GetUser(), "an operator")))
+		fmt.Fprintf(a.out, "%s  %s\n%s", a.outStyle().Bold(schedule.GetName()), scheduleState(s), f)
+		if len(s.GetHistory()) == 0 {
+			return nil
+		}
+		fmt.Fprintln(a.out)
+		return printList(a, render.FormatTable, "runs", scheduleRunListing(s), render.Slice(s.GetHistory()))
+	})
+}
+
+// scheduleFacts says when a schedule fires next, and with which files and records.
+func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
+	f, spec := &facts{style: style}, s.GetSchedule().GetSpec()
+	addNextRunFacts(f, s)
+	f.add("cannot fire", "%s", render.Clean(s.GetTimetableError()))
+	if runs := s.GetQueued(); len(runs) > 0 {
+		f.add("queued", "%s, from %s to %s", render.Plural(len(runs), "run"), runs[0].GetDay(), runs[len(runs)-1].GetDay())
+	}
+	var copied []*volleyv1.Input
+	hasMap := false
+	for _, step := range slices.Concat([]*volleyv1.FlowStep{{Spec: spec}}, spec.GetFlow().GetSteps()) {
+		hasMap = hasMap || step.GetSpec().GetSpace().GetMap() != nil
+		if step.GetSpec().GetWorkdir() == "" {
+			copied = append(copied, step.GetSpec().GetInputs()...)
+		}
+	}
+	copied = slices.DeleteFunc(copied, func(in *volleyv1.Input) bool { return in.GetExternal() != "" })
+	if len(copied) > 0 {
+		f.add("files", "a snapshot of %s; after a change, create the schedule again", inputNames(copied))
+	}
+	if hasMap && s.GetSchedule().GetReuseRecords() {
+		f.add("records", "read anew for each run, which leaves out those that are done; `reuse: false` runs all")
+	} else if hasMap {
+		f.add("records", "read anew for each run, which runs all of them")
+	}
+	return f
+}
+
+func addNextRunFacts(f *facts, s *volleyv1.ScheduleStatus) {
+	timetable, err := calendar.Compile(s.GetSchedule().GetTimetable())
+	if err != nil { // the coordinator may know zones and calendars that this program lacks
+		f.add("next", "%s", scheduleTime(s, s.GetNextTime()))
+		return
+	}
+	f.add("when", "%s", render.Clean(timetable.String()))
+	warning, _ := timetable.Check(time.Now()) // the state says if it cannot fire
+	f.add("warning", "%s", render.Clean(warning))
+	if s.GetSchedule().GetPaused() {
+		f.add("next", "none until `volley schedule resume %s`", s.GetSchedule().GetName())
+	}
+	run := calendar.Run{Time: time.UnixMilli(s.GetNextTime() - 1)}
+	for _, label := range []string{"next", "", ""} {
+		run, err = timetable.Next(run.Time)
+		if err != nil || s.GetNextTime() == 0 {
+			return
+		}
+		text := scheduleTime(s, run.Time.UnixMilli())
+		if run.Day.String() != run.Time.Format(time.DateOnly) {
+			text += ", for " + run.Day.String()
+		}
+		f.add(label, "%s", strings.TrimSuffix(text+", "+render.Clean(run.Reason), ", "))
+	}
+}
+
+// scheduleTime writes Unix milliseconds in the zone of the schedule.
+func scheduleTime(s *volleyv1.ScheduleStatus, ms int64) string {
+	if ms == 0 {
+		return "-"
+	}
+	at := time.UnixMilli(ms)
+	if c, err := calendar.New(&volleyv1.BusinessCalendar{Zone: s.GetSchedule().GetTimetable().GetCalendar().GetZone()}); err == nil {
+		at = at.In(c.Location())
+	}
+	return at.Format("Mon 2006-01-02 15:04:05 MST")
+}
+
+func scheduleState(s *volleyv1.ScheduleStatus) string {
+	switch {
+	case s.GetSchedule().GetPaused():
+		return "PAUSED"
+	case s.GetTimetableError() != "", lastScheduleRun(s).GetOutcome() == volleyv1.RunOutcome_RUN_OUTCOME_REFUSED:
+		return "FAILING"
+	case s.GetNextTime() == 0:
+		return "ENDED"
+	}
+	return "ACTIVE"
+}
+
+func lastScheduleRun(s *volleyv1.ScheduleStatus) *volleyv1.ScheduleRun {
+	if len(s.GetHistory()) == 0 {
+		return nil
+	}
+	return s.History[len(s.History)-1]
+}
+
+func scheduleRunOutcome(r *volleyv1.ScheduleRun) string {
+	switch {
+	case r == nil:
+		return ""
+	case r.GetJobState() != volleyv1.JobState_JOB_STATE_UNSPECIFIED:
+		return render.Enum(r.GetJobState())
+	case r.GetRepeats() > 0:
+		return fmt.Sprintf("%s, and %s before", render.Enum(r.GetOutcome()), render.Count(r.GetRepeats()))
+	}
+	return render.Enum(r.GetOutcome())
+}
+
+func enumWord(value protoreflect.Enum, ifUnset string) string {
+	if value.Number() == 0 {
+		return ifUnset
+	}
+	return strings.ToLower(render.Enum(value))
+}
+
+func numberUnlessZero(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.FormatUint(n, 10)
+}
+
+func fullScheduleName(s *volleyv1.ScheduleStatus) string {
+	return s.GetUser() + "/" + s.GetSchedule().GetName()
+}
+
+// offerSchedules offers names, and USER/NAME once a slash is typed.
+func offerSchedules(ctx context.Context, s *session, args []string, prefix string) (names []cobra.Completion, _ error) {
+	list, err := s.Schedules(ctx)
+	for _, one := range list {
+		name := one.GetSchedule().GetName()
+		if strings.Contains(prefix, "/") {
+			name = fullScheduleName(one)
+		}
+		if strings.HasPrefix(name, prefix) && !slices.Contains(args, name) {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
