@@ -135,6 +135,11 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: a.report(s)}}
 	case "addrecords":
 		return &journalv1.Entry{Op: &journalv1.Entry_AddRecords{AddRecords: a.addRecords(s)}}
+	case "schedule":
+		cron, _ := a.get("cron")
+		return putSchedule("", a.pos[0], cron)
+	case "fire":
+		return scheduleChangeEntry(a, s)
 	case "storerows":
 		return &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: a.storeRows(s)}}
 	case "lost":

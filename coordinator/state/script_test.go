@@ -71,6 +71,8 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		s.devices()
 	case "limits":
 		s.limits()
+	case "schedules":
+		printSchedules(s)
 	case "spots":
 		s.spots()
 	case "packing":
