@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package flow has the rules of flows: which are valid ([Check]), what happens next in a run ([Run.Decide]), and
+// what the next run keeps ([Graph.Begin]). It reads no clock and does no I/O. docs/flows.md has the rules for users.
+//
+// # Conditions
+//
+// The language is that of a sweep's `when`. Comparisons are left to package sharding. `and`, `or` and `not` are
+// evaluated here, since a flow has two reasons for not knowing: a value may come later, or never. A condition
+// that is true or false stays so, so a decision is still right when it reaches the journal.
+//
+// # Continuing
+//
+// What has changed is mostly known at the submit. A deferred job, such as a map, only finds out when it is
+// completed. Its step is submitted again, and those that follow hold their earlier outcome until then.
+//
+// A step that runs again reuses results of its own series of jobs only. Otherwise the repair of last night's
+// run would take the success of the night before.
+package flow
