@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,7 +15,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/forward"
-	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
@@ -68,11 +68,13 @@ const missingOutputsRounds = 10
 
 // fetchMissingBlobsLoop fetches blobs that were stored while this coordinator
 // was disconnected, until ctx ends.
-func fetchMissingBlobsLoop(ctx context.Context, eng *engine.Engine, blobs *api.BlobService, replicator *blob.Replicator, log *slog.Logger) {
+func fetchMissingBlobsLoop(ctx context.Context, blobs *api.BlobService, replicator *blob.Replicator, log *slog.Logger) {
 	for round := 0; ; round++ {
 		named, err := blobs.Referenced(ctx)
 		if err == nil && round%missingOutputsRounds == 1 { // in the first, it has not caught up with the journal
-			_, err = jobresults.AddOutputFiles(ctx, eng, blobs, named)
+			var outputs map[string]bool
+			outputs, err = blobs.OutputBlobs(ctx)
+			maps.Copy(named, outputs)
 		}
 		n := 0
 		if err == nil {

@@ -3,6 +3,7 @@
 package coordinator
 
 import (
+	"context"
 	"crypto/hkdf"
 	"crypto/sha256"
 	"errors"
@@ -24,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
 // Config configures a Server. DataDir is required. Without TLS, a Listen
@@ -31,6 +33,9 @@ import (
 type Config struct {
 	// StoredLogs reads the output of tasks whose workers are gone. Default: only other workers do.
 	StoredLogs StoredLogs
+	// OpenStore opens the object store for outputs, when it is first needed. All coordinators of a cluster need the
+	// same. Default: outputs are kept in DataDir.
+	OpenStore func(context.Context) (objstore.Store, error)
 
 	// DataDir holds the journal and the blobs. Only one process may use it at a
 	// time.

@@ -231,6 +231,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.LeaveNotifications, a.Log = c.LeaveNotifications, c.Logger
 	a.LeadingSince = s.engine.LeadingSince
 	a.Histories = s.dispatch.Histories()
+	a.OpenStore = c.OpenStore
 	a.HoldSchedules = c.HoldSchedules
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
@@ -298,7 +299,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	if c.Cluster != nil {
 		s.running.Go(func() { s.pauses.watch(run) })
 		s.running.Go(func() { s.peers.handOverWhenFullLoop(run) })
-		s.running.Go(func() { fetchMissingBlobsLoop(run, s.engine, s.api.Blobs, s.blobs, c.Logger) })
+		s.running.Go(func() { fetchMissingBlobsLoop(run, s.api.Blobs, s.blobs, c.Logger) })
 		s.running.Go(func() {
 			a := &admission{peers: s.peers, seeds: c.Cluster.Seeds, gossip: s.gossip, log: c.Logger}
 			if err := a.run(run); err != nil {

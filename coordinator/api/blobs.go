@@ -4,6 +4,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
-	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/outputstore"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -36,6 +38,8 @@ type BlobService struct {
 	peers    Peers // nil for a single coordinator
 	guard    blobGuard
 	receipts uploadReceipts
+	// outputs is nil without an object store; outputs are blobs then.
+	outputs *outputstore.Store
 }
 
 // FindMissingBlobs implements BlobService.
@@ -232,11 +236,20 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 	return s.sendBlob(stream.Context(), req.GetDigest(), 0, func(data []byte) error { return stream.Send(&volleyv1.GetBlobResponse{Data: data}) })
 }
 
-// sendBlob calls send with the parts of a blob from an offset on.
+// sendBlob calls send with the parts of a blob or an output, from an offset on.
 func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64, send func([]byte) error) error {
+	var storeErr error
+	// Not to another coordinator, which would keep it on its disk.
+	if s.outputs != nil && !forward.IsHere(ctx) {
+		found, err := s.sendFromObjectStore(ctx, digest, offset, send)
+		if found {
+			return err
+		}
+		storeErr = err
+	}
 	f, err := s.Open(ctx, digest)
 	if err != nil {
-		return request.ToStatus(err)
+		return request.ToStatus(cmp.Or(storeErr, err))
 	}
 	defer f.Close()
 	buf := make([]byte, 64<<10)
@@ -257,13 +270,32 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 	}
 }
 
-// Collect removes the blobs that no job references and that nobody has stored
+// sendFromObjectStore sends an output that this coordinator does not have as a blob.
+func (s *BlobService) sendFromObjectStore(ctx context.Context, digest []byte, offset int64, send chunkWriter) (found bool, _ error) {
+	if has, err := s.store.Has(digest); has || err != nil {
+		return false, err
+	}
+	return s.outputs.Read(ctx, digest, offset, send)
+}
+
+// OutputBlobs returns the digests of the outputs that belong on the disks of coordinators: those that are not known
+// to be in the object store. It reads the results of all jobs that have outputs.
+func (s *BlobService) OutputBlobs(ctx context.Context) (map[string]bool, error) {
+	digests := map[string]bool{}
+	_, err := jobresults.AddOutputFiles(ctx, s.engine, s, digests)
+	if err == nil && s.outputs != nil && len(digests) > 0 {
+		_ = s.outputs.DropStored(ctx, digests) // backups go on without it: a blob that nobody has is skipped
+	}
+	return digests, err
+}
+
+// Collect removes the blobs and outputs that no job references and that nobody has stored
 // or asked for since the given time, and returns their number. The time
 // protects the blobs of jobs that are about to be submitted.
 func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error) {
 	s.guard.forgetUsedBefore(since)
 	all, err := s.store.All()
-	if err != nil || len(all) == 0 {
+	if err != nil || len(all) == 0 && s.outputs == nil {
 		return 0, err
 	}
 	named, err := s.Referenced(ctx)
@@ -293,7 +325,12 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 			removed++
 		}
 	}
-	return removed, nil
+	// The object store is left to the leader: only there does a view succeed.
+	if s.outputs == nil || s.engine.View(ctx, func(*state.State) {}) != nil {
+		return removed, nil //nolint:nilerr // see above
+	}
+	uploads, err := s.outputs.Collect(ctx, named, since)
+	return removed + uploads, err
 }
 
 // jobsPerView is how many jobs one view reads.
@@ -340,9 +377,6 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 						}
 					}
 					last = j.Spec.GetInputs()
-					for _, f := range jobspec.JobInputFiles(j.Spec) {
-						named[string(f.GetDigest())] = true
-					}
 					others := layerBlobs(j.Spec.GetContainer().GetImage())
 					if j.Spec.GetFlow() != nil {
 						others = blobsOfJob(j.Spec)

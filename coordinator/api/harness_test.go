@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -43,6 +44,8 @@ type cluster struct {
 	engine *counted
 	api    *Server
 	blobs  *blob.Store
+	// openStore may be nil.
+	openStore func(context.Context) (objstore.Store, error)
 
 	volleyv1.JobServiceClient
 	cluster volleyv1.ClusterServiceClient
@@ -64,7 +67,7 @@ func (c *cluster) serve(base *dispatchtest.Cluster, server *grpc.Server) (releas
 		c.Fatal(err)
 	}
 	c.engine = &counted{Engine: c.Engine}
-	c.api = New(Config{Engine: c.engine, Workers: c.Dispatch, Images: c.Dispatch.Images(), Blobs: c.blobs, Version: "v1"})
+	c.api = New(Config{Engine: c.engine, Workers: c.Dispatch, Images: c.Dispatch.Images(), Blobs: c.blobs, OpenStore: c.openStore, Version: "v1"})
 	c.api.Register(server)
 	c.JobServiceClient = volleyv1.NewJobServiceClient(c.Conn)
 	c.cluster, c.files = volleyv1.NewClusterServiceClient(c.Conn), volleyv1.NewBlobServiceClient(c.Conn)

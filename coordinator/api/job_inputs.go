@@ -13,7 +13,7 @@ import (
 )
 
 // checkJobInputs lets a job take only the outputs of dependencies that the caller may read: to know a digest is no
-// right to the content. Outputs are on a majority of the coordinators already.
+// right to the content. Outputs are durable already.
 func checkJobInputs(ctx context.Context, eng Engine, blobs *BlobService, op *journalv1.Submit) error {
 	spec := op.GetSpec()
 	if spec.GetJobInputs() == nil {

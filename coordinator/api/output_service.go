@@ -14,15 +14,17 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/outputstore"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // cachedOutputJobs is for how many jobs outputService keeps the digests of the outputs.
 const cachedOutputJobs = 16
 
-// outputService keeps the content of outputs as blobs.
+// outputService keeps the content of outputs in the object store, or as blobs if there is none.
 type outputService struct {
 	volleyv1.UnimplementedOutputServiceServer
 
@@ -43,6 +45,19 @@ func (s *outputService) PutOutput(stream grpc.ClientStreamingServer[volleyv1.Put
 	if err != nil {
 		return err
 	}
+	if s.blobs.outputs != nil {
+		err = s.blobs.outputs.Put(stream.Context(), m.GetDigest(), &outputReader{m.GetData(), stream})
+	} else {
+		err = s.putAsBlob(m, stream)
+	}
+	if err != nil {
+		return request.ToStatus(err)
+	}
+	return stream.SendAndClose(&volleyv1.PutOutputResponse{})
+}
+
+// putAsBlob stores the data of m and of the messages after it on a majority of the coordinators.
+func (s *outputService) putAsBlob(m *volleyv1.PutOutputRequest, stream volleyv1.OutputService_PutOutputServer) error {
 	has, err := s.blobs.store.Keep(m.GetDigest())
 	if err == nil && !has {
 		// The rest of the disk is for the journal.
@@ -53,10 +68,7 @@ func (s *outputService) PutOutput(stream grpc.ClientStreamingServer[volleyv1.Put
 	if err == nil && s.blobs.peers != nil {
 		err = s.blobs.peers.Replicate(stream.Context(), [][]byte{m.GetDigest()})
 	}
-	if err != nil {
-		return request.ToStatus(err)
-	}
-	return stream.SendAndClose(&volleyv1.PutOutputResponse{})
+	return err
 }
 
 // ReadOutput implements OutputService.
@@ -73,7 +85,7 @@ func (s *outputService) ReadOutput(req *volleyv1.ReadOutputRequest, stream grpc.
 	}
 	err := s.blobs.sendBlob(ctx, req.GetDigest(), req.GetOffset(), func(data []byte) error { return stream.Send(&volleyv1.ReadOutputResponse{Data: data}) })
 	if status.Code(err) == codes.NotFound {
-		return status.Error(codes.NotFound, "its content is lost or was damaged: `volley run --fresh` makes it again")
+		return status.Error(codes.NotFound, "its content is lost, was damaged, or is in a --store that the leading coordinator lacks: `volley run --fresh` makes it again")
 	}
 	return err
 }
@@ -101,3 +113,44 @@ func (s *outputService) checkIsOutput(ctx context.Context, job uint64, digest []
 	}
 	return nil
 }
+
+// newOutputObjectStore returns nil if there is no object store.
+func newOutputObjectStore(c Config) *outputstore.Store {
+	if c.OpenStore == nil {
+		return nil
+	}
+	return outputstore.New(func(ctx context.Context) (objects objstore.Store, cluster string, err error) {
+		if err = c.Engine.ViewLocal(ctx, func(st *state.State) { cluster = st.ClusterID() }); err != nil {
+			return nil, "", err
+		}
+		if cluster == "" {
+			return nil, "", errors.New("it has not read its journal yet")
+		}
+		objects, err = c.OpenStore(ctx)
+		return objects, cluster, err
+	})
+}
+
+// outputReader reads the content in a call of PutOutput.
+type outputReader struct {
+	unread []byte
+	stream volleyv1.OutputService_PutOutputServer
+}
+
+func (r *outputReader) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 {
+		m, err := r.stream.Recv()
+		if err != nil {
+			return 0, err
+		}
+		r.unread = m.GetData()
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+// chunkWriter sends what is written to it as messages of a stream.
+type chunkWriter func([]byte) error
+
+func (send chunkWriter) Write(p []byte) (int, error) { return len(p), send(p) }

@@ -3,6 +3,8 @@
 package api
 
 import (
+	"context"
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,10 +13,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -82,4 +87,42 @@ func TestOutputsStayWhileShown(t *testing.T) {
 	}
 	remove(second.GetJobId())
 	wantCollected("without jobs", tasks+1)
+}
+
+// TestOutputsInObjectStore: workers get them from there, other coordinators do not, and they go with their job.
+func TestOutputsInObjectStore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := &cluster{dir: t.TempDir(), openStore: func(context.Context) (objstore.Store, error) { return objstore.OpenDir(dir) }}
+	dispatchtest.New(t, dispatchtest.Config{Serve: c.serve})
+	spec, digest := single("s"), sha256.Sum256([]byte("model"))
+	spec.Outputs = &volleyv1.Outputs{Files: []string{"model.pt"}}
+	job := c.submit(spec)
+	if err := c.api.Blobs.outputs.Put(c.Ctx, digest[:], strings.NewReader("model")); err != nil {
+		t.Fatal(err)
+	}
+	collectAndRead := func(ctx context.Context, when string, want codes.Code) {
+		t.Helper()
+		if _, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(6*time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		stream, err := c.files.GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest[:]})
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		if status.Code(err) != want {
+			t.Errorf("%s: got %v, want %v", when, err, want)
+		}
+	}
+	collectAndRead(c.Ctx, "before the result", codes.OK)
+	c.Worker(workertest.Options{NodeID: "n", Run: func(workertest.Task) workertest.Result {
+		return workertest.Result{Output: string(filelist.Prepend([]*volleyv1.OutputFile{{Name: "model.pt", Digest: digest[:]}}, nil))}
+	}})
+	c.ended(job)
+	collectAndRead(c.Ctx, "after the result", codes.OK)
+	collectAndRead(forward.Here(c.Ctx), "for another coordinator", codes.NotFound)
+	if _, err := c.DeleteJobs(c.Ctx, &volleyv1.DeleteJobsRequest{JobIds: []string{job}}); err != nil {
+		t.Fatal(err)
+	}
+	collectAndRead(c.Ctx, "without the job", codes.NotFound)
 }

@@ -10,7 +10,10 @@ import (
 )
 
 // OutputStore moves the results that tasks report from the state into blobs.
-type OutputStore struct{ store *jobresults.OutputStore }
+type OutputStore struct {
+	store *jobresults.OutputStore
+	blobs *BlobService
+}
 
 // Pack moves them if there are enough, and returns the bytes moved. progress, if not nil, is called after each blob.
 // Calls must not overlap.
@@ -29,4 +32,10 @@ func (s *OutputStore) PutBlob(ctx context.Context, parts ...[]byte) ([]byte, err
 }
 
 // Digests returns the digests of the blobs that hold outputs, rows and the data sets of maps.
-func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) { return s.store.Digests(ctx) }
+func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
+	outputs, err := s.blobs.OutputBlobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.store.Digests(ctx, outputs)
+}

@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -77,6 +78,8 @@ type Config struct {
 	Histories *livehistory.Store
 	// StoredLogs may be nil.
 	StoredLogs StoredLogs
+	// OpenStore opens the object store for outputs. If it is nil, they are kept in Blobs.
+	OpenStore func(context.Context) (objstore.Store, error)
 	// Events is the engine's log of events. If it is nil, EventService is not served.
 	Events *eventlog.Log
 	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
@@ -171,7 +174,7 @@ func New(c Config) *Server {
 		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
-		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}, outputs: newOutputObjectStore(c)}
 		outputs   = jobresults.NewOutputStore(c.Engine, blobs, c.Blobs, c.Peers)
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
@@ -184,7 +187,7 @@ func New(c Config) *Server {
 	}
 	c.Images.OnChange(hub.imagesChanged)
 	s := &Server{
-		Blobs: blobs, Outputs: &OutputStore{outputs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
+		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},

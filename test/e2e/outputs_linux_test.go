@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -202,4 +203,38 @@ func TestOutputsFeedJobsUnderNewLeader(t *testing.T) {
 	c.write("gate", "")
 	wantRun(c.cluster, 0, "wait each --context test")
 	wantRun(c.cluster, 0, "logs each --all --context test", "a has weights a", "b has weights b")
+}
+
+// TestOutputsInStore: a task waits for a store that is away. Its outputs are then on no machine of the cluster, and
+// need none of those that have saved them.
+func TestOutputsInStore(t *testing.T) {
+	t.Parallel()
+	server := s3test.Start(t)
+	server.Bucket("store")
+	c := newThree(t.Context(), t, nil, nil, func(c *three) { c.vars = append(server.Env(), "VOLLEY_STORE="+server.URL("store")) })
+	c.vars = nil
+	c.worker("w1", volley)
+	model := strings.Repeat("y\n", 9<<19) // two parts
+	c.write("train.yaml", fmt.Sprintf("run: yes | head -c %d > model.pt\noutputs: {files: [model.pt], to: models}\n", len(model)))
+	server.Remove("store")
+	wantRun(c.cluster, 0, "submit train.yaml")
+	c.until("the task waits", func() bool { return strings.Contains(c.workers["w1"].log.String(), "cannot use its --store") })
+	server.Bucket("store")
+	wantRun(c.cluster, 0, "wait train")
+	c.stopWorker("w1")
+	c.running[c.leader(3)].kill()
+	if err := errors.Join(os.RemoveAll(c.data("w1")), os.RemoveAll(c.data("models"))); err != nil {
+		t.Fatal(err)
+	}
+	wantRun(c.cluster, 0, "get train --to fetched --context test")
+	wantContent(t, c.data("fetched/model.pt"), model)
+	wantRun(c.cluster, 0, "run train.yaml --context test", "1 done before", "restored")
+	wantContent(t, c.data("models/model.pt"), model)
+	wantRun(c.cluster, 0, "coordinator snapshot backup --context test")
+	c.worker("w2", volley)
+	c.write("count.yaml", "run: wc -c model.pt\ninputs: [{job: train, files: [model.pt]}]\n")
+	wantRun(c.cluster, 0, "run count.yaml --context test", fmt.Sprint(len(model), " model.pt"))
+	if blobs, err := filepath.Glob(fmt.Sprintf("%s/c?/blobs/%x", c.dir, sha256.Sum256([]byte(model)))); len(blobs) > 0 || err != nil {
+		t.Errorf("the output is in %v: %v", blobs, err)
+	}
 }

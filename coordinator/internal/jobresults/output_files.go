@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -36,9 +37,9 @@ func mayHaveFiles(j *state.Job) bool {
 	return j.Spec.GetOutputs() != nil || j.KeptDone || len(j.Spec.GetProvenance().GetAcceptedJobs()) > 0
 }
 
-// AddOutputFiles adds the digests of the files that the results of all jobs in this coordinator's state list, and
-// reads those results for that. Files that were stored after unreportedSince may belong to results that are still
-// on their way; zero: there are none.
+// AddOutputFiles adds the digests of the files that the results of all jobs in this coordinator's state list, or
+// that jobs take as inputs. It reads those results for that. Files that were stored after unreportedSince may belong
+// to results that are still on their way; zero: there are none.
 func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs, named map[string]bool) (unreportedSince time.Time, _ error) {
 	seen := map[uint64]bool{}
 	for again := true; again; {
@@ -50,7 +51,14 @@ func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 		for part := range slices.Chunk(all, jobsPerView) {
 			if err := eng.ViewLocal(ctx, func(st *state.State) {
 				for _, id := range part {
-					if j := st.Job(id); j != nil && mayHaveFiles(j) && !seen[id] {
+					j := st.Job(id)
+					if j == nil {
+						continue
+					}
+					for _, f := range jobspec.JobInputFiles(j.Spec) {
+						named[string(f.GetDigest())] = true
+					}
+					if mayHaveFiles(j) && !seen[id] {
 						withFiles = append(withFiles, id)
 						if at := time.UnixMilli(j.Created).Add(-clockMargin); !j.Terminal() && (unreportedSince.IsZero() || at.Before(unreportedSince)) {
 							unreportedSince = at

@@ -268,18 +268,14 @@ func (s *OutputStore) fillAndCheck(ctx context.Context, stored StoredOutputs) (m
 	return missing
 }
 
-// Digests returns the digests of the blobs that hold results, their files, rows and the data
-// sets of maps. Blobs that only another coordinator has are fetched.
-func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
-	named := map[string]bool{}
+// Digests returns the digests of the blobs that hold results, rows and the data sets of maps, and those
+// in named, to which it adds. Blobs that only another coordinator has are fetched.
+func (s *OutputStore) Digests(ctx context.Context, named map[string]bool) ([][]byte, error) {
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		for _, id := range st.JobIDs() {
 			AddResultBlobs(named, st.Job(id))
 		}
 	}); err != nil {
-		return nil, err
-	}
-	if _, err := AddOutputFiles(ctx, s.engine, s.Blobs, named); err != nil {
 		return nil, err
 	}
 	var list [][]byte

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package outputstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/internal/data/objstore"
+)
+
+const (
+	partBytes = 8 << 20
+	// partsInMemory bounds the memory of all uploads together, and partsPerFile the requests of one.
+	partsInMemory = 32
+	partsPerFile  = 4
+	// reuseTime is for how long after its beginning an upload serves for others of the same content.
+	reuseTime = time.Hour
+)
+
+// OpenFunc returns the object store and the id of the cluster. It is called until it has succeeded.
+type OpenFunc func(context.Context) (objects objstore.Store, cluster string, err error)
+
+// Store is the part of an object store that has the outputs of one cluster.
+type Store struct {
+	open     OpenFunc
+	location atomic.Pointer[location]
+	// memory counts the buffers that are in use.
+	memory  *semaphore.Weighted
+	buffers sync.Pool
+}
+
+type location struct {
+	objects objstore.Store
+	prefix  string
+}
+
+func (l *location) folderOf(digest []byte) string {
+	return fmt.Sprintf("%s%.1x/%[2]x/", l.prefix, digest)
+}
+
+// New returns a store that is opened at its first use, so that a coordinator starts without it.
+func New(open OpenFunc) *Store {
+	return &Store{open: open, memory: semaphore.NewWeighted(partsInMemory), buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }}}
+}
+
+// storeError gives an error of the object store, or nil, a status after which workers try again. Not Unavailable,
+// which clients take for a coordinator that is away.
+func storeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Errorf(codes.Aborted, "the coordinator cannot use its --store: %v", err)
+}
+
+func (s *Store) locate(ctx context.Context) (*location, error) {
+	if s.location.Load() == nil {
+		objects, cluster, err := s.open(ctx)
+		if err != nil {
+			return nil, storeError(err)
+		}
+		s.location.CompareAndSwap(nil, &location{objects, "files/" + cluster + "/"})
+	}
+	return s.location.Load(), nil
+}
+
+// findNewest returns the last complete upload of a digest, or the zero value.
+func (s *Store) findNewest(ctx context.Context, digest []byte) (at *location, newest upload, err error) {
+	if len(digest) != sha256.Size {
+		return nil, upload{}, blob.ErrDigest
+	}
+	if at, err = s.locate(ctx); err != nil {
+		return nil, upload{}, err
+	}
+	for u, err := range listUploads(ctx, at.objects, at.folderOf(digest)) {
+		if err != nil {
+			return nil, upload{}, err
+		}
+		if u.complete {
+			newest = u
+		}
+	}
+	return at, newest, nil
+}
+
+// Put returns when the content is durable. It does not read content that was stored lately. Wrong content gives
+// blob.ErrDigest or blob.ErrTooLarge.
+func (s *Store) Put(ctx context.Context, digest []byte, content io.Reader) error {
+	at, newest, err := s.findNewest(ctx, digest)
+	if err != nil || time.Since(newest.began) < reuseTime {
+		return err
+	}
+	name := newUploadName(at.folderOf(digest))
+	begun, err := s.putParts(ctx, at.objects, name, digest, content)
+	if err != nil && len(begun) > 0 {
+		// Otherwise each try would add to a store that is full. Collect removes what this cannot.
+		_ = at.objects.Delete(ctx, begun...)
+	}
+	return err
+}
+
+// putParts returns, with an error, the keys of an upload that cannot become complete.
+func (s *Store) putParts(ctx context.Context, objects objstore.Store, name string, digest []byte, content io.Reader) (begun []string, _ error) {
+	hash := sha256.New()
+	earlier, earlierCtx := errgroup.WithContext(ctx)
+	earlier.SetLimit(partsPerFile)
+	for len(begun) <= blob.MaxSize/partBytes {
+		part, err := s.readPart(earlierCtx, io.TeeReader(content, hash))
+		if err != nil {
+			return begun, cmp.Or(earlier.Wait(), err)
+		}
+		key := partKey(name, len(begun))
+		if part.Len() == partBytes {
+			begun = append(begun, key)
+			earlier.Go(func() error { return s.putPart(earlierCtx, objects, key, part) })
+			continue
+		}
+		if err = earlier.Wait(); err == nil && !bytes.Equal(hash.Sum(nil), digest) {
+			err = blob.ErrDigest
+		}
+		if err != nil {
+			s.releasePart(part)
+			return begun, err
+		}
+		// Even if this fails it may take effect, and another Put may rely on it.
+		return nil, s.putPart(ctx, objects, key+lastSuffix, part)
+	}
+	return begun, cmp.Or(earlier.Wait(), blob.ErrTooLarge)
+}
+
+// readPart waits for memory. Only the last part is shorter than partBytes.
+func (s *Store) readPart(ctx context.Context, content io.Reader) (*bytes.Buffer, error) {
+	if err := s.memory.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	part, _ := s.buffers.Get().(*bytes.Buffer)
+	// Without its ReadFrom, which would double a full buffer to look for the end.
+	if _, err := io.CopyN(struct{ io.Writer }{part}, content, partBytes); err != nil && !errors.Is(err, io.EOF) {
+		s.releasePart(part)
+		return nil, err
+	}
+	return part, nil
+}
+
+func (s *Store) releasePart(part *bytes.Buffer) {
+	part.Reset()
+	s.buffers.Put(part)
+	s.memory.Release(1)
+}
+
+// putPart also releases the part.
+func (s *Store) putPart(ctx context.Context, objects objstore.Store, key string, part *bytes.Buffer) error {
+	_, err := objects.Put(ctx, key, bytes.NewReader(part.Bytes()), objstore.Condition{})
+	if err != nil {
+		part = new(bytes.Buffer) // a request that was given up may still read the old one
+	}
+	s.releasePart(part)
+	return storeError(err)
+}
+
+// Read writes the content from an offset on, and reports whether it was found; if not, nothing is written. Its
+// receiver verifies the digest.
+func (s *Store) Read(ctx context.Context, digest []byte, offset int64, w io.Writer) (found bool, _ error) {
+	at, newest, err := s.findNewest(ctx, digest)
+	for _, part := range newest.parts {
+		if offset < part.Size {
+			body, _, err := at.objects.Get(ctx, part.Key, offset, part.Size-offset)
+			if err == nil {
+				_, err = io.Copy(w, body)
+				_ = body.Close() // only read
+			}
+			if err != nil {
+				return true, storeError(err)
+			}
+		}
+		offset = max(0, offset-part.Size)
+	}
+	return newest.complete, err
+}
+
+// DropStored removes from a set of digests those whose content is here.
+func (s *Store) DropStored(ctx context.Context, digests map[string]bool) error {
+	at, err := s.locate(ctx)
+	if err != nil {
+		return err
+	}
+	for u, err := range listUploads(ctx, at.objects, at.prefix) {
+		if err != nil {
+			return err
+		}
+		if u.complete {
+			delete(digests, u.digest)
+		}
+	}
+	return nil
+}
+
+// Collect removes all but one copy of each needed digest, and returns the number of removed uploads. It spares what a
+// Put since the given time has written or relied on.
+func (s *Store) Collect(ctx context.Context, needed map[string]bool, since time.Time) (removed int, _ error) {
+	at, err := s.locate(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var keys []string
+	var kept upload
+	for u, err := range listUploads(ctx, at.objects, at.prefix) {
+		if err != nil {
+			return 0, err
+		}
+		if u.complete && needed[u.digest] {
+			u, kept = kept, u // of two copies, the older goes
+			if u.digest != kept.digest {
+				continue
+			}
+		}
+		if u.began.Add(reuseTime).Before(since) {
+			removed++
+			for _, part := range u.parts {
+				keys = append(keys, part.Key)
+			}
+		}
+	}
+	return removed, storeError(at.objects.Delete(ctx, keys...))
+}
