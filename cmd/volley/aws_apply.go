@@ -40,9 +40,11 @@ func newAwsApplyCommand(a *app) *cobra.Command {
 		Use:   "apply TEMPLATE",
 		Short: "Create or update the AWS Batch resources of a CloudFormation template",
 		Long: `Create the compute environments, queues, job definitions, scheduling policies and
-consumable resources of a template in YAML or JSON. Other resources are left out and
-listed. Roles, subnets, security groups and launch templates need no value; for one
-that a job needs, the error names the flag.
+consumable resources of a template in YAML or JSON. Rules and schedules of EventBridge
+that submit a job become schedules, and rules that send job events to an SNS topic
+become receivers. Other resources are left out and listed, topics too: name one that
+exists with --resource. Roles, subnets, security groups and launch templates need no
+value; for one that a job needs, the error names the flag.
 
 Apply it again to update the stack, or to go on after an error. Values that you do not
 give stay those of the last apply, except secrets (NoEcho). A changed job definition gets
@@ -229,6 +231,7 @@ func stackError(ctx context.Context, report *awsstack.Report, err error) error {
 var leftOutNotes = map[string]string{
 	"AWS::Events::Rule":           "no job is submitted by it, and no event is delivered",
 	"AWS::Scheduler::Schedule":    "no job is submitted by it",
+	"AWS::SNS::Topic":             "no topic or subscription is created",
 	"AWS::CloudFormation::Stack":  "apply its template separately",
 	"AWS::SecretsManager::Secret": "store its value under its name, with `volley aws set --value-from`",
 }
@@ -277,6 +280,13 @@ func printStackReport(a *app, r *awsstack.Report) error {
 		}
 		if err := t.Write(&b); err != nil {
 			return err
+		}
+		heading := "\nrules:\n"
+		for _, c := range r.Changes {
+			if c.Effect != "" {
+				fmt.Fprintf(&b, "%s  %s\n", heading, render.Clean(c.Name+" "+c.Effect))
+				heading = ""
+			}
 		}
 	} else if len(r.LeftOut) > 0 {
 		b.WriteString("the template has no resource of AWS Batch to create\n")

@@ -5,6 +5,7 @@
 // It stores nothing and decides nothing. Each operation is translated into calls of the public gRPC API,
 // so ownership, quotas, the audit log and forwarding to the leader apply as for any other client.
 // [Service] has the operations and works over any connection; the command line uses it too.
+// [RuleRunner] makes the same jobs and descriptions for the rules of EventBridge.
 //
 // [Endpoint] serves them over HTTP. For each request it asks the leader for the key and the settings,
 // which costs no wait for the engine, verifies the signature, and makes all calls on behalf of that key.

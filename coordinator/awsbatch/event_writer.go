@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/aws/eventbridge"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -32,34 +33,50 @@ func (s *Service) NewEventWriter(call *Call) *EventWriter {
 // The detail is that of DescribeJobs at the time of the event, but for the tags, which are today's, and for why a
 // job waits, which is not recorded. Of a job that was purged it has only what the event has.
 func (w *EventWriter) AppendEvents(ctx context.Context, b []byte, events []*volleyv1.Event) ([]byte, error) {
+	err := w.eachEvent(ctx, events, func(_ int, event []byte) { b = append(append(b, event...), '\n') })
+	return b, err
+}
+
+// blocksQueue reports whether an event is no change, but says that its job cannot start.
+func blocksQueue(e *volleyv1.Event) bool {
+	return e.GetState() == stateRunnable && e.GetPreviousState() == stateRunnable
+}
+
+// eachEvent calls use with the index and the JSON of each event that AWS Batch would send. The JSON is valid during that call.
+func (w *EventWriter) eachEvent(ctx context.Context, events []*volleyv1.Event, use func(n int, event []byte)) error {
 	ids := make([]string, len(events))
 	for n, e := range events {
 		ids[n] = viewOfPurged(e).nativeID()
 	}
-	views, err := w.reader.readJobs(ctx, w.call, slices.Compact(slices.Sorted(slices.Values(ids))), false)
+	views, err := w.reader.readJobs(ctx, w.call, slices.Compact(slices.Sorted(slices.Values(ids))), slices.ContainsFunc(events, blocksQueue))
 	if err != nil {
-		return b, err
+		return err
 	}
 	byID := make(map[string]jobView, len(views))
 	for _, v := range views {
 		byID[v.nativeID()] = v
 	}
+	var b []byte
 	details := newJobWriter(w.call)
 	for n, e := range events {
 		v, ok := byID[ids[n]]
 		if !ok {
 			v = viewOfPurged(e)
 		}
+		explanation := v.job.explanation
 		v = viewAtEvent(v, e)
-		if from := e.GetPreviousState(); from != volleyv1.JobState_JOB_STATE_SUBMITTED && awsid.State(from, v.isArrayParent(), v.job.template.hasLimits) == v.state() {
+		if blocksQueue(e) {
+			v.job.explanation, v.blocksQueue = explanation, true
+		} else if from := e.GetPreviousState(); from != volleyv1.JobState_JOB_STATE_SUBMITTED && awsid.State(from, v.isArrayParent(), v.job.template.hasLimits) == v.state() {
 			continue
 		}
 		arn := w.call.ARN(awsid.Job, awsid.JobID(w.call.JobPrefix, ids[n]))
 		v.job.Tags = append(slices.DeleteFunc(v.job.Tags, func(t *volleyv1.Tag) bool { return t.GetKey() == resourceTag }), &volleyv1.Tag{Key: resourceTag, Value: arn})
 		details.now = e.GetTime()
-		b = append(details.appendDetail(w.appendEnvelope(b, e, arn), v), "}\n"...)
+		b = append(details.appendDetail(w.appendEnvelope(b[:0], e, arn), v), '}')
+		use(n, b)
 	}
-	return b, nil
+	return nil
 }
 
 // resourceTag is added by AWS to the tags in an event.
@@ -67,12 +84,21 @@ const resourceTag = "resourceArn"
 
 // appendEnvelope opens an event, up to the name of its detail. volley-id is the id to continue after.
 func (w *EventWriter) appendEnvelope(b []byte, e *volleyv1.Event, arn string) []byte {
+	detailType := eventbridge.StateChange
+	if blocksQueue(e) {
+		detailType = eventbridge.QueueBlocked
+	}
 	b = appendString(b, `{"version":"0","id":`, eventUUID(w.call.JobPrefix, e.GetId()))
 	b = appendString(b, `,"volley-id":`, e.GetId())
-	b = appendString(b, `,"detail-type":"Batch Job State Change","source":"aws.batch","account":`, w.call.Account)
+	b = appendString(b, `,"detail-type":`, detailType)
+	b = appendString(b, `,"source":"aws.batch","account":`, w.call.Account)
 	b = appendString(b, `,"time":`, time.UnixMilli(e.GetTime()).UTC().Format(time.RFC3339))
 	b = appendString(b, `,"region":`, w.call.Region)
-	return append(appendString(b, `,"resources":[`, arn), `],"detail":`...)
+	b = appendString(b, `,"resources":[`, arn)
+	if blocksQueue(e) {
+		b = appendString(b, ",", w.call.ARN(awsid.JobQueue, e.GetQueue()))
+	}
+	return append(b, `],"detail":`...)
 }
 
 // eventUUID returns the same UUID for an event on every coordinator, and another in another cluster.

@@ -24,6 +24,7 @@ func newJobOperations(api *clients) *jobOperations {
 func (o *jobOperations) operations() map[string]operation {
 	return map[string]operation{
 		"SubmitJob":           (&jobSubmitter{api: o.api}).submitJob,
+		"CheckJob":            (&jobSubmitter{api: o.api}).checkJob,
 		"DescribeJobs":        o.describeJobs,
 		"ListJobs":            (&jobLister{api: o.api, reader: o.reader}).listJobs,
 		"CancelJob":           jsonOperation(o.cancelJob),

@@ -3,6 +3,7 @@
 package awsbatch
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -67,6 +68,24 @@ func (s *jobSubmitter) submitJob(ctx context.Context, call *Call, body []byte) (
 	}
 	id := awsid.JobID(call.JobPrefix, response.GetJobId())
 	return json.Marshal(submitJobResponse{JobARN: call.ARN(awsid.Job, id), JobName: r.JobName, JobID: id})
+}
+
+// checkJob is Volley's own operation for stacks, and has no route. It says what SubmitJob would refuse or ignore of a request.
+func (s *jobSubmitter) checkJob(ctx context.Context, call *Call, body []byte) ([]byte, error) {
+	var r submitJobRequest
+	err := json.Unmarshal(body, &r)
+	if err == nil {
+		_, err = s.makeSpec(ctx, call, &r)
+	}
+	if err != nil {
+		return nil, clientError("it would be refused now: %v", toError(err))
+	}
+	strict := json.NewDecoder(bytes.NewReader(body))
+	strict.DisallowUnknownFields()
+	if err := strict.Decode(&r); err != nil {
+		return nil, clientError("SubmitJob ignores the %s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return []byte("{}"), nil
 }
 
 // idempotencyKey is the same for every try of one call of an SDK. It covers the request, so that a client

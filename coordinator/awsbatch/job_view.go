@@ -54,6 +54,8 @@ type jobView struct {
 	task *volleyv1.Child
 	// isPart: it is a child or a node.
 	isPart bool
+	// blocksQueue: it is in the event of that, where an array too is RUNNABLE.
+	blocksQueue bool
 }
 
 func (v jobView) isArrayParent() bool     { return !v.isPart && v.job.GetArray() }
@@ -92,7 +94,7 @@ func (v jobView) state() volleyv1.JobState {
 	if v.isPart {
 		state = v.task.GetState()
 	}
-	return awsid.State(state, v.isArrayParent(), v.job.template.hasLimits)
+	return awsid.State(state, v.isArrayParent() && !v.blocksQueue, v.job.template.hasLimits)
 }
 
 // isTooLateToCancel reports whether CancelJob leaves it alone. A child that is STARTING may be far back in a

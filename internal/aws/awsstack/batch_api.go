@@ -8,15 +8,18 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Invoker runs an operation of AWS Batch, with its request and response in JSON.
 type Invoker func(ctx context.Context, operation string, request []byte) ([]byte, error)
 
-// batchAPI is an Invoker with values in place of JSON.
+// batchAPI is an Invoker with values in place of JSON, and the services for rules.
 type batchAPI struct {
 	awsid.Scope
-	invoke Invoker
+	invoke    Invoker
+	schedules volleyv1.ScheduleServiceClient
+	receivers volleyv1.NotifyServiceClient
 }
 
 // callAndDecode runs an operation and decodes its response.

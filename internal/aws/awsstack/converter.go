@@ -3,6 +3,7 @@
 package awsstack
 
 import (
+	"encoding/json"
 	"math"
 	"slices"
 	"strconv"
@@ -45,6 +46,9 @@ func (c *converter) noteMissing(path string, v *cloudformation.Value) {
 
 // convertValue returns v as the API has a property of that kind; nil if it is missing.
 func (c *converter) convertValue(path, kind string, v *cloudformation.Value) (any, error) {
+	if kind == "json" {
+		return c.convertJSON(path, v)
+	}
 	element, isList := strings.CutPrefix(kind, "[]")
 	want := cloudformation.Scalar
 	if isList {
@@ -69,6 +73,31 @@ func (c *converter) convertValue(path, kind string, v *cloudformation.Value) (an
 		return c.convertObject(path, kind, v)
 	}
 	return c.convertScalar(path, kind, v)
+}
+
+// convertJSON keeps the keys of a mapping as they are, and tells numbers from texts as the template does.
+func (c *converter) convertJSON(path string, v *cloudformation.Value) (decoded any, err error) {
+	if v.Kind != cloudformation.Scalar {
+		if v, err = v.ToJSONString(); err != nil {
+			return nil, err
+		}
+	}
+	if text, err := c.convertValue(path, "", v); text == nil {
+		return nil, err
+	}
+	if err := json.Unmarshal([]byte(v.Text), &decoded); err != nil {
+		return nil, c.template.Errorf(v.Line, "%s is not JSON: %v", path, err)
+	}
+	return decoded, nil
+}
+
+func (c *converter) noteDropped(path string, p property, line int) {
+	if !slices.Contains(c.dropped, p.name) {
+		c.dropped = append(c.dropped, p.name)
+	}
+	if p.kind == "unsupported" {
+		c.warnings = append(c.warnings, c.template.Errorf(line, "%s.%s has no effect here", path, p.name).Error())
+	}
 }
 
 func (c *converter) convertScalar(path, kind string, v *cloudformation.Value) (any, error) {
@@ -132,6 +161,10 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 			continue
 		}
 		p, given := properties[i], m.Value
+		if p.kind == "unused" || p.kind == "unsupported" {
+			c.noteDropped(path, p, m.Line)
+			continue
+		}
 		if p.name == "Tags" && given.Kind == cloudformation.List {
 			given = tagsAsMap(given)
 		}
@@ -148,9 +181,7 @@ func (c *converter) convertObject(path, shape string, v *cloudformation.Value) (
 		}
 		if p.optional && len(c.missing) > before {
 			c.missing = c.missing[:before]
-			if !slices.Contains(c.dropped, p.name) {
-				c.dropped = append(c.dropped, p.name)
-			}
+			c.noteDropped(path, p, m.Line)
 			// A map keeps its other entries.
 			if p.kind != "map" {
 				continue

@@ -109,7 +109,7 @@ func describeDifferences(found []difference, tags bool) []string {
 			if member != "" && member[0] < utf8.RuneSelf {
 				members[i] = strings.ToUpper(member[:1]) + member[1:]
 			}
-			if slices.Contains([]string{"parameters", "tags", "capacityTags", "options", "labels", "annotations"}, member) {
+			if slices.Contains([]string{"parameters", "tags", "capacityTags", "options", "labels", "annotations", "eventPattern", "inputPathsMap"}, member) {
 				break // The keys are the user's.
 			}
 		}

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package awsstack creates, updates and deletes the AWS::Batch resources of a CloudFormation template, by
-// calls of the AWS Batch API. Other resources are left out and listed.
+// calls of the AWS Batch API. Each target of a rule or schedule of EventBridge becomes a schedule or a receiver of
+// Volley. Other resources are left out and listed.
 //
 // A stack owns resources by type and name. What it owns is stored with the coordinator, in an AwsRecord, with
 // the values and outputs of its last apply. Neither that nor a resource gets a secret, except with [Stack.RevealSecrets].

@@ -62,7 +62,7 @@ func isSwitchedOff(e *cloudformation.Evaluator, r *cloudformation.Resource) bool
 	return err == nil && condition.Text == "false"
 }
 
-// leftOut returns the resources that AWS would create and Volley does not.
+// leftOut returns the resources that AWS would create, beside those of AWS Batch.
 func leftOut(t *cloudformation.Template, e *cloudformation.Evaluator) ([]*cloudformation.Resource, error) {
 	var left []*cloudformation.Resource
 	seen := map[*cloudformation.Value]bool{}

@@ -95,7 +95,11 @@ func (r *reconciler) setExports(exports map[string]string) error {
 
 // noteWarnings adds those of w to the report.
 func (r *reconciler) noteWarnings(file string, w *wanted) {
-	r.report.Warnings = append(r.report.Warnings, w.warnings...)
+	for _, warning := range w.warnings {
+		if !slices.Contains(r.report.Warnings, warning) { // the targets of a rule share its properties
+			r.report.Warnings = append(r.report.Warnings, warning)
+		}
+	}
 	if w.kind.kind != awsid.JobDefinition {
 		return
 	}
@@ -112,7 +116,7 @@ func (r *reconciler) applyResource(ctx context.Context, w *wanted) (arn string, 
 			return "", fmt.Errorf("the %s %s belongs to the stack %s: give it another name, or pass --stack %[3]s", w.kind.noun(), w.name, name)
 		}
 	}
-	change := Change{ID: w.ID, Noun: w.kind.noun(), Name: w.name, Dropped: w.dropped}
+	change := Change{ID: w.ID, Noun: w.kind.noun(), Name: w.name, Dropped: w.dropped, Effect: w.effect}
 	if w.kind.kind == awsid.JobDefinition {
 		err = r.putDefinition(ctx, w, &change)
 	} else {
@@ -321,10 +325,10 @@ func (r *reconciler) deleteUnwanted(ctx context.Context, kept []*wanted) error {
 	others := slices.DeleteFunc(slices.Clone(r.record.Resources), func(o *ownedResource) bool {
 		return slices.ContainsFunc(kept, func(w *wanted) bool { return w.Type == o.Type && w.name == o.Name })
 	})
-	slices.SortStableFunc(others, func(a, b *ownedResource) int { return cmp.Compare(typeRank(b.Type), typeRank(a.Type)) })
+	slices.SortStableFunc(others, func(a, b *ownedResource) int { return cmp.Compare(ownedRank(b.Type), ownedRank(a.Type)) })
 	var errs []error
 	for _, o := range others {
-		kind := resourceTypes[typeRank(o.Type)]
+		kind := ownedTypes()[ownedRank(o.Type)]
 		retain := o.Retain
 		if i := slices.IndexFunc(kept, func(w *wanted) bool { return w.ID == o.ID }); i >= 0 {
 			retain = kept[i].retainReplaced

@@ -73,7 +73,7 @@ func loadRecords(ctx context.Context, api volleyv1.AwsServiceClient) (map[string
 		if err := json.Unmarshal([]byte(stored.GetJson()), r); err != nil {
 			return nil, fmt.Errorf("read the stack %s: %w", stored.GetName(), err)
 		}
-		if slices.ContainsFunc(r.Resources, func(o *ownedResource) bool { return o == nil || typeRank(o.Type) < 0 }) {
+		if slices.ContainsFunc(r.Resources, func(o *ownedResource) bool { return o == nil || ownedRank(o.Type) < 0 }) {
 			return nil, fmt.Errorf("the stack %s has a type of resource that this version of Volley does not know", stored.GetName())
 		}
 		records[stored.GetName()] = r

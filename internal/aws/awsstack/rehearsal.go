@@ -4,6 +4,7 @@ package awsstack
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -31,13 +32,15 @@ type rehearsal struct {
 	queues   map[string]*volleyv1.QueueInfo
 	pools    map[string]*volleyv1.PoolInfo
 	policies map[string]*volleyv1.AwsRecord
+	// definitions has those that were registered, by name with and without the revision.
+	definitions map[string]*volleyv1.Definition
 	// endsJobs is set once a queue with unfinished jobs is deleted.
 	endsJobs bool
 }
 
 func newRehearsal(conn grpc.ClientConnInterface, check func(proto.Message) error) *rehearsal {
 	return &rehearsal{
-		conn: conn, check: check,
+		conn: conn, check: check, definitions: map[string]*volleyv1.Definition{},
 		queues: map[string]*volleyv1.QueueInfo{}, pools: map[string]*volleyv1.PoolInfo{}, policies: map[string]*volleyv1.AwsRecord{},
 	}
 }
@@ -60,6 +63,11 @@ func (c *rehearsal) Invoke(ctx context.Context, method string, request, response
 	case *volleyv1.ListPoolsResponse:
 		out.Pools, err = c.listPools(ctx)
 		return err
+	case *volleyv1.GetDefinitionResponse:
+		in, _ := request.(*volleyv1.GetDefinitionRequest)
+		if out.Definition = c.definitions[in.GetDefinition()]; out.GetDefinition() != nil {
+			return nil
+		}
 	case *volleyv1.ListJobsResponse:
 		// Jobs are listed only to be terminated. A plan counts them by their queue.
 		return nil
@@ -112,8 +120,9 @@ func (c *rehearsal) rehearseWrite(ctx context.Context, method string, request, r
 		return status.Errorf(codes.FailedPrecondition, "it is used by %s: wait for them or cancel them", render.Plural(old.GetJobs(), "unfinished job"))
 	case *volleyv1.RegisterDefinitionRequest:
 		out, _ := response.(*volleyv1.RegisterDefinitionResponse)
-		return c.rehearseRegistration(ctx, r.GetDefinition().GetName(), out)
+		return c.rehearseRegistration(ctx, r.GetDefinition(), out)
 	case *volleyv1.DeregisterDefinitionRequest, *volleyv1.ChangeTagsRequest,
+		*volleyv1.PutScheduleRequest, *volleyv1.DeleteScheduleRequest, *volleyv1.PutReceiverRequest, *volleyv1.DeleteReceiverRequest,
 		*volleyv1.PutShareRequest, *volleyv1.DeleteShareRequest, *volleyv1.PutSharePolicyRequest:
 		// Nothing reads these again.
 	default:
@@ -207,11 +216,14 @@ func (c *rehearsal) findLimit(ctx context.Context, name string) (*volleyv1.Limit
 }
 
 // rehearseRegistration answers with the revision after the newest.
-func (c *rehearsal) rehearseRegistration(ctx context.Context, name string, out *volleyv1.RegisterDefinitionResponse) error {
+func (c *rehearsal) rehearseRegistration(ctx context.Context, d *volleyv1.Definition, out *volleyv1.RegisterDefinitionResponse) error {
+	name := d.GetName()
 	r, err := volleyv1.NewDefinitionServiceClient(c.conn).ListDefinitions(ctx, &volleyv1.ListDefinitionsRequest{Name: name, NewestFirst: true, PageSize: 1})
-	out.Definition = &volleyv1.Definition{Name: name, Revision: 1}
+	out.Definition = proto.CloneOf(d)
+	out.Definition.Revision = 1
 	for _, newest := range r.GetDefinitions() {
 		out.Definition.Revision = newest.GetRevision() + 1
 	}
+	c.definitions[name], c.definitions[fmt.Sprintf("%s:%d", name, out.GetDefinition().GetRevision())] = out.GetDefinition(), out.GetDefinition()
 	return err
 }

@@ -3,6 +3,7 @@
 package awsstack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,9 @@ const typePrefix = "AWS::Batch::"
 type resourceType struct {
 	// shape is the type without typePrefix.
 	shape string
-	kind  awsid.Kind
+	// nativeName takes the place of shape for what Volley makes of a rule. It is in no template.
+	nativeName string
+	kind       awsid.Kind
 	// nameProperty and arnAttribute are spelled as in a template.
 	nameProperty, arnAttribute string
 	// builtIn is the name of one that cannot be deleted.
@@ -60,6 +63,18 @@ var resourceTypes = []*resourceType{
 func typeRank(name string) int {
 	return slices.IndexFunc(resourceTypes, func(t *resourceType) bool { return typePrefix+t.shape == name })
 }
+
+// ownedTypes are all that a stack can own, each after those that it uses.
+func ownedTypes() []*resourceType {
+	return append(slices.Clip(resourceTypes), receiverType, scheduleType)
+}
+
+// ownedRank returns the index of a type in ownedTypes, or -1.
+func ownedRank(name string) int {
+	return slices.IndexFunc(ownedTypes(), func(t *resourceType) bool { return t.typeName() == name })
+}
+
+func (t *resourceType) typeName() string { return cmp.Or(t.nativeName, typePrefix+t.shape) }
 
 // noun is such as "job queue".
 func (t *resourceType) noun() string { return strings.ReplaceAll(string(t.kind), "-", " ") }

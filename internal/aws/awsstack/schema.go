@@ -10,6 +10,7 @@ import (
 // shapes has the properties of the AWS::Batch resources and of the objects in them, each as NAME or NAME:TYPE.
 // A type is int, number, bool, map (of a user's keys to text), another shape or, by default, text; [] before it
 // makes a list. A "?" marks what has no effect on any job here, and so is dropped if its value is missing.
+// Rules also have the types json (a mapping, or a text of it), unused (always dropped) and unsupported (dropped with a warning).
 var shapes = map[string]string{
 	"ComputeEnvironment": `ComputeEnvironmentName Type State ComputeResources:ComputeResources ?UnmanagedvCpus:int ?ServiceRole ?Tags:map
 		?UpdatePolicy:UpdatePolicy ?EksConfiguration:EksConfiguration ?EcsSettings:EcsSettings ?Context ?ReplaceComputeEnvironment:bool`,
@@ -107,6 +108,16 @@ var shapes = map[string]string{
 	"EksSecret":             `Optional:bool SecretName`,
 	"EksMetadata":           `Annotations:map Labels:map Namespace`,
 	"ImagePullSecret":       `Name`,
+
+	// One shape serves for AWS::Events::Rule with one of its targets, and for AWS::Scheduler::Schedule.
+	"Rule": `Name ?GroupName ?Description State EventBusName EventPattern:json Target:Target ScheduleExpression ScheduleExpressionTimezone StartDate EndDate
+		?FlexibleTimeWindow:TimeWindow RoleArn:unused Tags:unused KmsKeyArn:unsupported`,
+	"TimeWindow": `Mode MaximumWindowInMinutes:int`,
+	"Target": `Id Arn BatchParameters:BatchParameters Input InputPath InputTransformer:InputTransformer RoleArn:unused
+		RetryPolicy:unsupported DeadLetterConfig:unsupported`,
+	"BatchParameters":  `JobName JobDefinition ArrayProperties:ArrayProperties RetryStrategy:RetryStrategy`,
+	"ArrayProperties":  `Size:int`,
+	"InputTransformer": `InputPathsMap:map InputTemplate`,
 }
 
 // ContainerProperties has both of these. EcsProperties has one for the task and one for each container.

@@ -13,14 +13,14 @@ import (
 // A misspelled type would be taken for text.
 func TestShapesAreComplete(t *testing.T) {
 	t.Parallel()
-	used := map[string]bool{}
+	used := map[string]bool{"Rule": true}
 	for _, r := range resourceTypes {
 		used[r.shape] = true
 	}
 	for shape := range shapes {
 		for _, p := range propertiesOf(shape) {
 			kind := strings.TrimPrefix(p.kind, "[]")
-			if used[kind] = true; shapes[kind] == "" && !slices.Contains([]string{"", "int", "number", "bool", "map"}, kind) {
+			if used[kind] = true; shapes[kind] == "" && !slices.Contains([]string{"", "int", "number", "bool", "map", "json", "unused", "unsupported"}, kind) {
 				t.Errorf("%s.%s has the unknown type %q", shape, p.name, kind)
 			}
 		}

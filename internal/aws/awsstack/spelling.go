@@ -40,7 +40,7 @@ func checkSpelling(t *cloudformation.Template, stack *record) error {
 				return t.Errorf(r.Line, "%.200s: there is no type %.80q; the types are: %s", r.ID, r.Type, strings.Join(known, ", "))
 			}
 		}
-		if i := slices.IndexFunc(stack.Resources, func(o *ownedResource) bool { return o.ID == r.ID }); i >= 0 {
+		if i := slices.IndexFunc(stack.Resources, func(o *ownedResource) bool { return o.ID == r.ID && (!isRule(r) || typeRank(o.Type) >= 0) }); i >= 0 {
 			return t.Errorf(r.Line, "%s: its type cannot change from %s to %.80q: if it is another resource, give it another logical id", r.ID, stack.Resources[i].Type, r.Type)
 		}
 	}

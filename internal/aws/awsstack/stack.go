@@ -83,6 +83,8 @@ type Change struct {
 	Properties []string
 	// Jobs is the number of unfinished jobs that end with a deleted queue.
 	Jobs uint64
+	// Effect says what a schedule or receiver does, as a sentence without its subject.
+	Effect string
 }
 
 // Output is an output of the template.
@@ -237,7 +239,7 @@ func (s Stack) newReconciler(ctx context.Context, name string, conn grpc.ClientC
 	}
 	r.record.Region = scope.Region
 	r.jobs = &jobGuard{next: s.NewInvoker(conn, scope), queues: volleyv1.NewQueueServiceClient(conn), ended: map[string]uint64{}}
-	r.api = batchAPI{scope, r.jobs.invokeGuarded}
+	r.api = batchAPI{scope, r.jobs.invokeGuarded, volleyv1.NewScheduleServiceClient(conn), volleyv1.NewNotifyServiceClient(conn)}
 	return r, nil
 }
 
@@ -298,11 +300,17 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	if len(missing) > 0 {
 		return missingError(t, missing)
 	}
+	rules := &ruleApplier{stack: r, template: t, evaluator: e}
+	left, err = rules.applyRules(ctx, left)
+	r.addImports(e.Imported(), values.Imports)
+	if err != nil {
+		return err
+	}
 	if err := noteOutputs(r, t, e); err != nil {
 		return err
 	}
 	r.report.LeftOut = left
-	if err = r.deleteUnwanted(ctx, applied); err == nil {
+	if err = r.deleteUnwanted(ctx, append(applied, rules.applied...)); err == nil {
 		// Now nothing uses the imports of an earlier apply.
 		r.record.Imports = nil
 	}
@@ -360,6 +368,9 @@ func missingError(t *cloudformation.Template, missing []missingValue) error {
 			advice = "needs a value from outside of the template: pass --import " + m.Name + "=VALUE"
 		case cloudformation.FromAttribute:
 			advice = "needs a resource that is left out: pass --resource " + m.Name + "=VALUE"
+			if strings.HasSuffix(m.path, ".Target.Arn") {
+				advice = "needs a resource that Volley does not create: pass --resource " + m.Name + "=ARN of one that exists"
+			}
 		case cloudformation.FromAWS:
 			advice = "needs " + m.Name + ", which has no value here: write the value into the template"
 		}

@@ -30,6 +30,8 @@ type wanted struct {
 	// keepRevisions is SkipDeregisterOnUpdate.
 	keepRevisions     bool
 	dropped, warnings []string
+	// effect is Change.Effect.
+	effect string
 	// missing is what the request lacks. If it lacks anything, the other fields may be incomplete.
 	missing []missingValue
 }
@@ -38,31 +40,13 @@ type wanted struct {
 func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, stack string, revealSecrets bool, r *cloudformation.Resource) (*wanted, error) {
 	w := &wanted{Resource: r, kind: resourceTypes[typeRank(r.Type)], request: object{}}
 	c := &converter{template: t, revealSecrets: revealSecrets, affectsJobs: w.kind.kind == awsid.JobDefinition}
-	condition, err := e.Condition(r.Body)
-	if err != nil {
-		return nil, err
-	}
-	c.noteMissing(r.ID+".Condition", condition)
 	properties, err := e.Evaluate(r.Body.Get("Properties"))
 	if err != nil {
 		return nil, err
 	}
-	if properties.Kind != cloudformation.None {
-		request, err := c.convertValue(r.ID, w.kind.shape, properties)
-		if err != nil {
-			return nil, err
-		}
-		if request, ok := request.(object); ok {
-			w.request = request
-		}
-	}
-	if w.retain, err = evaluateRetain(c, e, r, "DeletionPolicy"); err != nil {
+	if err := w.convertProperties(c, e, w.kind.shape, properties); err != nil {
 		return nil, err
 	}
-	if w.retainReplaced, err = evaluateRetain(c, e, r, "UpdateReplacePolicy"); err != nil {
-		return nil, err
-	}
-	w.missing, w.dropped, w.warnings = c.missing, c.dropped, c.warnings
 
 	// These are for CloudFormation, not for the API.
 	retention, _ := w.request["resourceRetentionPolicy"].(object)
@@ -89,6 +73,32 @@ func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, s
 	data, err := json.Marshal(untagged)
 	w.hash = shortHash(data)
 	return w, err
+}
+
+// convertProperties fills in the request, the policies, and what the converter has noted.
+func (w *wanted) convertProperties(c *converter, e *cloudformation.Evaluator, shape string, properties *cloudformation.Value) error {
+	condition, err := e.Condition(w.Body)
+	if err != nil {
+		return err
+	}
+	c.noteMissing(w.ID+".Condition", condition)
+	if properties.Kind != cloudformation.None {
+		request, err := c.convertValue(w.ID, shape, properties)
+		if err != nil {
+			return err
+		}
+		if request, ok := request.(object); ok {
+			w.request = request
+		}
+	}
+	if w.retain, err = evaluateRetain(c, e, w.Resource, "DeletionPolicy"); err != nil {
+		return err
+	}
+	if w.retainReplaced, err = evaluateRetain(c, e, w.Resource, "UpdateReplacePolicy"); err != nil {
+		return err
+	}
+	w.missing, w.dropped, w.warnings = c.missing, c.dropped, c.warnings
+	return nil
 }
 
 func evaluateRetain(c *converter, e *cloudformation.Evaluator, r *cloudformation.Resource, attribute string) (bool, error) {

@@ -86,6 +86,9 @@ func (v *Value) secretIf(secret bool) *Value {
 	return v
 }
 
+// ToJSONString is Fn::ToJsonString of an evaluated value.
+func (v *Value) ToJSONString() (*Value, error) { return evalToJSONString(v.Line, v) }
+
 // AllMissing returns what is missing anywhere in an evaluated value.
 func (v *Value) AllMissing() []Missing {
 	all := append([]Missing(nil), v.Missing...)
