@@ -126,6 +126,10 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 			_ = s.Close()
 		}
 	}()
+	s.inner = bufconn.Listen(innerBuf)
+	if s.conn, err = s.connect(); err != nil { // its calls wait until the server serves
+		return nil, fmt.Errorf("open the coordinator: %w", err)
+	}
 	// Listen before opening the journal: a port in use is detected in a
 	// millisecond, and should not cost an election first.
 	var lc net.ListenConfig
@@ -233,6 +237,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore
 	a.HoldSchedules = c.HoldSchedules
+	rules := awsbatch.NewRuleRunner(s.conn)
+	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{
@@ -309,11 +315,10 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		})
 	}
 	s.serve(outer)
-	if s.conn, err = s.connect(); err == nil && s.http != nil {
-		err = s.serveHTTP(run, secrets)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open the coordinator: %w", err)
+	if s.http != nil {
+		if err := s.serveHTTP(run, secrets); err != nil {
+			return nil, fmt.Errorf("open the coordinator: %w", err)
+		}
 	}
 	return s, nil
 }
@@ -388,7 +393,6 @@ func (s *Server) release(st *state.State, effects []state.Effect) {
 // serve starts two gRPC servers: one that authenticates callers, and one for
 // this process that does not.
 func (s *Server) serve(outer []net.Listener) {
-	s.inner = bufconn.Listen(innerBuf)
 	unary, stream := s.trustedAuthentication()
 	own := s.newGRPC(unary, stream)
 	s.running.Go(func() { _ = own.Serve(s.inner) })

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -130,7 +131,11 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	if err != nil {
 		err = stackError(ctx, report, err)
 	}
-	return cmp.Or(err, printStackReport(a, report))
+	err = cmp.Or(err, printStackReport(a, report))
+	if err == nil && slices.ContainsFunc(report.Changes, func(c awsstack.Change) bool { return c.Noun == "schedule" && c.Effect != "" }) {
+		return warnIfSchedulesHeld(ctx, a, s)
+	}
+	return err
 }
 
 // checkMayApply refuses a dry run too, which is to fail wherever the apply would.

@@ -87,6 +87,7 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 	return showCommand(a, c, "table, json or yaml", ask, func(s *volleyv1.ScheduleStatus, _ render.Format) error {
 		f, schedule := scheduleFacts(s, a.outStyle()), s.GetSchedule()
 		f.add("command", "%s", commandLine(schedule.GetSpec()))
+		f.add("AWS rule", "%s", schedule.GetAws().GetJson())
 		f.add("overlap", "%s", enumWord(schedule.GetOverlap(), "skip"))
 		f.add("missed", "%s", enumWord(schedule.GetMissed(), "last"))
 		if ms := schedule.GetWithinMs(); ms > 0 {

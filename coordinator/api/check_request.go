@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/notify"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/job/tags"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -27,6 +28,10 @@ func CheckSettingRequest(req proto.Message) (err error) {
 		err = checkSharePolicy(r.GetPolicy())
 	case *volleyv1.PutAwsRecordRequest:
 		err = checkAwsRecord(r.GetRecord())
+	case *volleyv1.PutScheduleRequest:
+		err = checkSchedule(r.GetSchedule())
+	case *volleyv1.PutReceiverRequest:
+		err = notify.CheckReceiver(r.GetReceiver())
 	case *volleyv1.ChangeTagsRequest:
 		if err = tags.Check(r.GetAdd()); err != nil {
 			err = request.Invalid("%v", err)

@@ -5,6 +5,9 @@ package awsbatch_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +23,18 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// No job runs in these tests, so nothing is published.
+// TestMain keeps the receivers of these tests, which are to publish nothing, away from AWS in any case.
+func TestMain(m *testing.M) {
+	sns := httptest.NewServer(http.NotFoundHandler())
+	defer sns.Close()
+	for name, value := range map[string]string{"ENDPOINT_URL_SNS": sns.URL, "ACCESS_KEY_ID": "test", "SECRET_ACCESS_KEY": "test", "EC2_METADATA_DISABLED": "true"} {
+		if err := os.Setenv("AWS_"+name, value); err != nil {
+			panic(err)
+		}
+	}
+	m.Run()
+}
+
 const rulesTemplate = `Parameters:
   Topic: {Type: String, Default: "arn:aws:sns:eu-west-1:123456789012:t"}
   Word: {Type: String, Default: a}

@@ -77,9 +77,9 @@ func (b *Outbox) FindAsk(asks []*volleyv1.Notify, occurrenceType string, ofTask 
 }
 
 // wantsAsOnAws reports whether the receiver gets a change of state in the manner of EventBridge.
-func (b *Outbox) wantsAsOnAws(e *Event) bool {
+func (b *Outbox) wantsAsOnAws(e *Event, j *Job) bool {
 	if rule := b.Receiver.GetAws(); rule != nil {
-		return slices.Contains(rule.GetStates(), int32(e.To())) && (rule.GetTasks() || e.Tasks.Count == 0)
+		return slices.Contains(rule.GetStates(), int32(e.To())) && (rule.GetTasks() || e.Tasks.Count == 0 || !j.Array)
 	}
 	return b.Receiver.GetChannel().GetFormat() == "aws" && len(b.Receiver.GetOn()) == 0
 }

@@ -134,7 +134,7 @@ func (t *OutboxTable) distributeEvent(e *Event, j *Job) {
 	change, ofTask := "."+changeOf(e), e.Tasks.Count > 0
 	for _, b := range t.sorted {
 		switch {
-		case b.wantsAsOnAws(e):
+		case b.wantsAsOnAws(e, j):
 			b.enqueue(t.occurrenceOf(e, j), t.step)
 		case ofTask && j.Spec.GetFlow() != nil:
 			t.enqueueSteps(b, *e, j)

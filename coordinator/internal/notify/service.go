@@ -54,6 +54,12 @@ func (s Service) PutReceiver(ctx context.Context, req *volleyv1.PutReceiverReque
 	return out, nil
 }
 
+// CheckReceiver returns what PutReceiver would refuse an operator's receiver with.
+func CheckReceiver(r *volleyv1.Receiver) error {
+	_, err := checkedReceiver(request.Caller{}, r)
+	return err
+}
+
 func checkedReceiver(who request.Caller, r *volleyv1.Receiver) (*volleyv1.Receiver, error) {
 	kinds, err := notifykind.Parse(r.GetOn(), notifykind.OfReceivers())
 	switch c := r.GetChannel(); {

@@ -35,9 +35,9 @@ var (
 
 // parseRule returns a request as it is stored, and what it says.
 func parseRule(scope awsid.Scope, request object) (*volleyv1.AwsRule, *eventbridge.Rule, error) {
-	data, _ := json.Marshal(request) // The converter makes only what JSON has.
-	rule, err := eventbridge.Parse(string(data), scope)
-	return &volleyv1.AwsRule{Json: string(data), Region: scope.Region}, rule, err
+	text := eventbridge.EncodeJSON(request)
+	rule, err := eventbridge.Parse(text, scope)
+	return &volleyv1.AwsRule{Json: text, Region: scope.Region}, rule, err
 }
 
 // describeRule takes nil for a schedule or receiver that no rule has made. That counts as disabled, so it is repaired.

@@ -60,10 +60,10 @@ func expandTemplate(template string, variables object) string {
 		case !isJSON:
 			return plainText(value)
 		case inString:
-			quoted := encodeJSON(plainText(value))
+			quoted := EncodeJSON(plainText(value))
 			return quoted[1 : len(quoted)-1]
 		default:
-			return encodeJSON(value)
+			return EncodeJSON(value)
 		}
 		return token
 	})
@@ -73,14 +73,14 @@ func plainText(value any) string {
 	if text, isText := value.(string); isText || value == nil {
 		return text
 	}
-	return encodeJSON(value)
+	return EncodeJSON(value)
 }
 
-// encodeJSON leaves <, > and & as they are, since people read these messages.
-func encodeJSON(value any) string {
+// EncodeJSON takes only values that JSON has. It leaves <, > and & as they are, since people read rules and messages.
+func EncodeJSON(value any) string {
 	var b strings.Builder
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // All values come from JSON.
+	_ = encoder.Encode(value) // see above
 	return strings.TrimSuffix(b.String(), "\n")
 }

@@ -33,7 +33,7 @@ type predicate func(leaf any) bool
 func compilePattern(pattern any) (matcher, error) {
 	fields, _ := pattern.(object)
 	if len(fields) == 0 {
-		return nil, fmt.Errorf("want a list of values or a mapping of fields, not %.80s", encodeJSON(pattern))
+		return nil, fmt.Errorf("want a list of values or a mapping of fields, not %.80s", EncodeJSON(pattern))
 	}
 	var all []matcher
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
@@ -128,7 +128,7 @@ func compilePredicate(pattern any) (predicate, error) {
 	default:
 		return func(leaf any) bool { return leaf == pattern }, nil
 	}
-	return nil, fmt.Errorf("want a value or one operator, not %.80s", encodeJSON(pattern))
+	return nil, fmt.Errorf("want a value or one operator, not %.80s", EncodeJSON(pattern))
 }
 
 func compileOperator(operator string, argument any) (predicate, error) {

@@ -126,7 +126,7 @@ func (r *Rule) inputFor(event object) string {
 			"aws.scheduler.execution-id": event["id"], "aws.scheduler.attempt-number": 1,
 		})
 	case t.InputPath != "":
-		return encodeJSON(selectPath(event, t.InputPath))
+		return EncodeJSON(selectPath(event, t.InputPath))
 	case t.InputTransformer.InputTemplate == "":
 		return t.Input
 	}

@@ -62,7 +62,7 @@ func TestInputs(t *testing.T) {
 		r := mustParse(t, `{"name": "r", "eventPattern": {"source": ["aws.batch"]}, "target": {"inputTransformer": {"inputPathsMap": {
 			"name": "$.detail.jobName", "reason": "$.detail.statusReason", "code": "$.detail.container.exitCode", "at": "$.detail.createdAt",
 			"none": "$.detail.dependsOn[0].jobId", "all": "$.detail.container.environment[*].name", "second": "$.detail.container.environment[1].value"
-		}, "inputTemplate": `+encodeJSON(template)+`}}}`)
+		}, "inputTemplate": `+EncodeJSON(template)+`}}}`)
 		if got := r.Message([]byte(failedEvent)); got != want {
 			t.Errorf("%s: got %s, want %s", template, got, want)
 		}

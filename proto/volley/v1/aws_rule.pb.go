@@ -32,7 +32,7 @@ type AwsRule struct {
 	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
 	// Only changes to these values of JobState can match its pattern. Empty: none can.
 	States []int32 `protobuf:"varint,3,rep,packed,name=states,proto3" json:"states,omitempty"`
-	// Whether those of the tasks of arrays and multi-node jobs can.
+	// Whether those of the tasks of arrays can.
 	Tasks bool `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// Whether "Batch Job Queue Blocked" can.
 	Blocked       bool `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
