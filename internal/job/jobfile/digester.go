@@ -13,7 +13,10 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -34,48 +37,57 @@ func (d *digester) digest(ctx context.Context, it *inputItem) error {
 		it.input = in
 		return err
 	}
-	f, err := os.Open(it.abs)
+	file, err := project.Remember(d.o.cache, "digest of "+it.name, it.abs, func() (hashedFile, error) { return d.hashFile(ctx, it) })
 	if err != nil {
 		return err
+	}
+	it.input = &volleyv1.Input{Path: it.name, Digest: file.digest, Size: file.info.Size(), Mode: uint32(file.info.Mode().Perm()), ModifiedMs: file.info.ModTime().UnixMilli()}
+	it.input.Link = filepath.ToSlash(it.link)
+	it.input.Identity = it.identity
+	if d.inPlace || it.kind == outsideFile || it.kind == linkedFile || file.info.Size() > d.o.FileBytes {
+		it.input.External = it.abs
+	}
+	proto.Merge(&d.placeUse, file.placeUse)
+	return nil
+}
+
+type hashedFile struct {
+	info     fs.FileInfo
+	digest   []byte
+	placeUse *volleyv1.PlaceUse
+}
+
+func (d *digester) hashFile(ctx context.Context, it *inputItem) (hashedFile, error) {
+	f, err := os.Open(it.abs)
+	if err != nil {
+		return hashedFile{}, err
 	}
 	defer f.Close() // opened for reading
 	info, err := f.Stat()
 	if err != nil {
-		return err
+		return hashedFile{}, err
 	}
-	it.input = &volleyv1.Input{Path: it.name, Size: info.Size(), Mode: uint32(info.Mode().Perm()), ModifiedMs: info.ModTime().UnixMilli()}
-	it.input.Link = filepath.ToSlash(it.link)
-	it.input.Identity = it.identity
-	if d.inPlace || it.kind == outsideFile || it.kind == linkedFile {
-		it.input.External = it.abs
-	}
-	if info.Size() <= d.o.FileBytes {
-		if it.input.Digest = d.cache.get(it.name, info, &d.placeUse); it.input.Digest != nil {
-			return nil
-		}
-	}
+	use := &volleyv1.PlaceUse{}
 	if info.Size() > d.o.FileBytes {
-		it.input.External = it.abs
-		it.input.Digest = sharding.LargeDigest(it.name, info)
-		return nil
+		return hashedFile{info, sharding.LargeDigest(it.name, info), use}, nil
+	}
+	if digest := d.cache.get(it.name, info, use); digest != nil {
+		return hashedFile{info, digest, use}, nil
 	}
 	h := sha256.New()
 	var place sharding.PlaceScanner
 	n, err := io.Copy(io.MultiWriter(h, &place), contextReader{ctx, io.LimitReader(f, d.o.FileBytes+1)})
 	if err != nil {
-		return err
+		return hashedFile{}, err
 	}
-	use := &volleyv1.PlaceUse{}
 	if !slices.Contains(docExtensions, strings.ToLower(filepath.Ext(it.name))) {
 		place.AddTo(use)
-		place.AddTo(&d.placeUse)
 	}
 	if n != info.Size() {
-		return fmt.Errorf("it changed while being read: %d bytes, then %d", info.Size(), n)
+		return hashedFile{}, fmt.Errorf("it changed while being read: %d bytes, then %d", info.Size(), n)
 	}
 	d.cache.put(it.name, info, h.Sum(nil), use)
-	it.input.Digest = h.Sum(nil)
-	return nil
+	return hashedFile{info, h.Sum(nil), use}, nil
 }
 
 // docExtensions are those of documentation, which mentions task variables

@@ -23,6 +23,10 @@
 // moment. A file that changes between Load and its upload no longer has its
 // digest, which the receiver notices; nothing here locks files.
 //
+// Flows. Each of the `steps` gets the defaults, and is then decoded and loaded
+// like a job file of its own. They share what they read from the disk and from
+// registries.
+//
 // Strictness. A key that is not known is an error, also when a later version of
 // Volley knows it: a job whose `timeout:` is silently ignored costs more than a
 // job that is refused.

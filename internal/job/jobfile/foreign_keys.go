@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -12,6 +13,9 @@ import (
 // (Slurm, AWS Batch, Ray, Kubernetes) or a misplaced key, or "".
 func foreignKeyHint(key, path string) string {
 	key = strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(strings.TrimLeft(key, "-")))
+	if strings.HasPrefix(path, "steps.") {
+		return cmp.Or(foreignKeyHints["steps.NAME"][key], foreignKeyHints[""][key])
+	}
 	return foreignKeyHints[indexRE.ReplaceAllString(path, "[]")][key]
 }
 
@@ -32,6 +36,9 @@ var foreignKeyHints = map[string]map[string]string{
 		"parallel": "write `concurrency:`",
 		"cwd":      "write `workdir:`",
 		"files":    "write `inputs:`",
+
+		"after":     "it belongs in one of the `steps` of a flow; for another job write `dependsOn: [name]`",
+		"notbefore": onlyInStep, "mayfail": onlyInStep, "late": onlyInStep, "jobs": writeSteps, "stages": writeSteps, "flow": writeSteps, "dag": writeSteps,
 
 		"environment": "write `env: {NAME: value}`, or `passEnv: [NAME]` to pass on a variable",
 		"export":      "write `passEnv: [NAME]`", "envfrom": "write `passEnv: [NAME]`",
@@ -72,6 +79,16 @@ var foreignKeyHints = map[string]map[string]string{
 		"time":          "write `timeout:` to limit an attempt, or `estimate:` for its expected duration",
 		"retrystrategy": "write `retry: {attempts: 3}`", "arrayproperties": "write `array: 1000`",
 	},
+	"steps.NAME": {
+		"needs": writeAfter, "depends": writeAfter, "dependencies": writeAfter, "requires": writeAfter, "upstream": writeAfter,
+		"if": writeAfter, "when": writeAfter, "condition": writeAfter, "triggerrule": writeAfter, "after": writeAfter,
+		"continueonerror": writeMayFail, "allowfailure": writeMayFail, "mayfail": writeMayFail,
+		"at": writeNotBefore, "delay": writeNotBefore, "wait": writeNotBefore, "notbefore": writeNotBefore,
+		"sla": writeLate, "deadline": writeLate, "late": writeLate,
+		"name": "remove it: a step is called by its key", "steps": "a step cannot be a flow: write all steps side by side",
+		"schedule": writeAtTop + "; a step has `days` and `notBefore`",
+	},
+	"retry": {"every": onlyInStep, "for": onlyInStep},
 	"image": {
 		"image": "write `name: python:3.12`", "repository": "write `name: python:3.12`", "tag": "write `name: python:3.12`", "uri": "write `name: python:3.12`",
 		"volumes": writeMounts, "binds": writeMounts, "bind": writeMounts, "mountpoints": writeMounts, "volumemounts": writeMounts,
@@ -127,6 +144,13 @@ const (
 	writeAtTop       = "write it at the top of the file"
 	hostNetwork      = "remove it: tasks use the network of their node"
 	buildFirst       = "build the image with Docker or podman, and name it or its tar file"
+
+	onlyInStep     = "it belongs in one of the `steps` of a flow: see docs/flows.md"
+	writeSteps     = "write `steps: {NAME: {run: …}, …}`"
+	writeAfter     = "write `after: [a, b]`, or a condition such as `after: a.failed or b.rows > 0`"
+	writeMayFail   = "write `mayFail: true`"
+	writeNotBefore = "write `notBefore: \"22:00\"` or `notBefore: 10m`"
+	writeLate      = "write `late: {end: \"06:00\"}` or `late: {lasts: 2h}`"
 
 	writeLimit    = "write `limits: [name]`, and create the limit with `volley limit create`"
 	writeCPU      = "write `resources: {cpu: 1}`"

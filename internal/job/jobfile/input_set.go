@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -206,7 +207,7 @@ func matchPath(pattern, segs []string, dir bool) bool {
 func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string, keep func(rel string, dir bool) bool) error {
 	whole := s.isTop(top) && keep == nil
 	// The trailing slash makes WalkDir follow top if it is a link.
-	return filepath.WalkDir(top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
+	return fs.WalkDir(s.files(), top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -252,7 +253,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if e.Type()&fs.ModeSymlink != 0 && s.noteOutsideLink(top, p, n, path) {
 			return nil
 		}
-		if info, err := e.Info(); err == nil && s.isOwnOutput(info) {
+		if info, err := s.files().entryInfo(p, e); err == nil && s.isOwnOutput(info) {
 			return nil
 		}
 		if s.addFile(p, n, path, false); whole {
@@ -290,12 +291,12 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 			s.report.warn(diag)
 		}
 	}
-	real, err := filepath.EvalSymlinks(abs)
+	real, err := s.files().evalSymlinks(abs)
 	if err != nil {
 		odd("", "is a broken link")
 		return
 	}
-	info, err := os.Stat(real)
+	info, err := s.files().Stat(real)
 	switch {
 	case err != nil:
 		odd("", "cannot be read: "+errorReason(err))
@@ -561,7 +562,7 @@ func (s *inputSet) listEnvironments(ctx context.Context) error {
 		if it == nil {
 			continue // below an external directory, see dropBelowExternal
 		}
-		l, err := environment.List(ctx, dir)
+		l, err := project.Remember(s.o.cache, "environment", dir, func() (*environment.Listing, error) { return environment.List(ctx, dir) })
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -589,12 +590,16 @@ func (s *inputSet) dropSecretFiles(spec *volleyv1.JobSpec) {
 	if len(spec.GetSecrets()) == 0 {
 		return
 	}
+	kind := "secret among"
+	for _, secret := range spec.GetSecrets() {
+		kind += " " + secret.GetName()
+	}
 	text := strings.Join(append([]string{spec.GetRun()}, spec.GetCommand()...), "\n")
 	for abs, it := range s.items {
 		if it.kind != plainFile && it.kind != outsideFile || it.size > maxSecretFileBytes {
 			continue
 		}
-		name := secretIn(spec.GetSecrets(), abs)
+		name := rememberFact(s.o.cache, kind, abs, func() string { return secretIn(spec.GetSecrets(), abs) })
 		switch {
 		case name == "":
 		case it.kind == outsideFile, strings.Contains(text, abs) && !strings.Contains(strings.ReplaceAll(text, abs, ""), it.name):

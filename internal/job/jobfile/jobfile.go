@@ -82,7 +82,8 @@ type Options struct {
 	// WatchedEntries bounds the files and folders that are looked at below a watched path. Default: 100,000.
 	WatchedEntries int
 
-	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
+	cache         project.Cache // set for the steps of a flow
+	singleCommand bool          // set by LoadCommand: it runs every time, so little is worth watching
 }
 
 // Loaded is a job, ready to be submitted. The caller closes it.
@@ -94,6 +95,8 @@ type Loaded struct {
 	Definition *volleyv1.Definition
 	// Schedule is what the key `schedule` says, with the name of the job and without a spec; nil without the key.
 	Schedule *volleyv1.Schedule
+	// Steps are those of a flow, whose Spec contains theirs; nil for other jobs.
+	Steps []*Loaded
 	// Size is the number of tasks.
 	Size uint64
 	// Array says that the job is an array job, even of size 1.
@@ -159,11 +162,15 @@ type File struct {
 	// Warnings in the order of the file.
 	Warnings []Diagnostic
 
-	doc *document
+	steps []*File // of a flow
+	doc   *document
 }
 
 // load completes the spec from the files beside the job file at abs.
 func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error) {
+	if f.steps != nil {
+		return loadFlow(ctx, f, abs, o)
+	}
 	if o.FileBytes <= 0 {
 		o.FileBytes = defaultFileBytes
 	}
@@ -218,6 +225,9 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 
 // Close releases Data and LocalImage. Nothing depends on its success: they are temporary, or were only read.
 func (l *Loaded) Close() {
+	for _, step := range l.Steps {
+		step.Close()
+	}
 	_ = l.Data.Close()
 	if l.LocalImage != nil {
 		_ = l.LocalImage.Close()
@@ -229,6 +239,14 @@ func (l *Loaded) Close() {
 // job file or the proto; hint may be empty. It returns false if the file does
 // not have that field.
 func (l *Loaded) Locate(message, hint string) (*Error, bool) {
+	for i, step := range l.Spec.GetFlow().GetSteps() {
+		if rest, ok := strings.CutPrefix(message, "steps."+step.GetName()+": "); ok {
+			if at, found := l.Steps[i].Locate(rest, hint); found {
+				at.Diagnostics[0].Message = message
+				return at, true
+			}
+		}
+	}
 	path := protoToKey.Replace(fieldPath.FindString(message))
 	if l.doc == nil || path == "" {
 		return nil, false

@@ -157,6 +157,13 @@ var jobFields = []field[jobSpec]{
 		read: readDependencies,
 	},
 	{
+		key: "steps", typ: "mapping of name to step", doc: "Makes the file a flow of several jobs, for which the other keys are defaults: see docs/flows.md.",
+		example: "steps: {load: {run: ./load.sh}, report: {after: load, run: ./report.sh}}",
+		read: func(d *decoder, n *node, path string, _ jobSpec) { // decodeFlow takes those of a file
+			d.errorf(n, path, "", "this job is no flow, so it has no steps to set")
+		},
+	},
+	{
 		key: "schedule", typ: "cron expression | mapping", doc: "When the job runs after `volley schedule create`: see docs/calendars.md.", example: `schedule: {days: workday, at: "02:00", calendar: jp}`,
 		read: func(d *decoder, n *node, _ string, _ jobSpec) { decodeSchedule(d, n) },
 	},

@@ -164,7 +164,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
 	}
 	if spec.Provenance != nil {
-		spec.Provenance.DayCounts = dayCounts(l.report.late, out)
+		spec.Provenance.DayCounts = dayCounts(l.report.late, out, l.o.cache)
 	}
 	return out, nil
 }

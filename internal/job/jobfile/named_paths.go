@@ -213,44 +213,59 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	if isSettings {
 		pn.settingsBytes += size
 	}
-	if !isSettings && !project.IsProgram(abs, size) {
+	if !isSettings && !pn.isProgram(abs, size) {
 		return
 	}
-	src, err := os.ReadFile(abs)
-	if err != nil {
-		return // reported when it is hashed
-	}
-	why := "named in " + pn.nameOf(abs)
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
-	text := string(src)
-	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(text) {
+	texts := rememberFact(pn.o.cache, "texts "+strconv.FormatBool(isInPlace), abs, func() fileTexts { return readFileTexts(abs, isInPlace, pn.o.cache != nil) })
+	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(texts.whole) {
 		return // another job file, which came with the folder
 	}
-	pn.noteFileNames(text)
-	for line := range strings.Lines(text) {
-		if (!isSettings || !pn.inPlace && !isInPlace) && !mayHaveAbsolutePath(line) {
-			continue
+	why := "named in " + pn.nameOf(abs)
+	pn.noteFileNames(texts.words)
+	for _, name := range texts.names {
+		if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
+			continue // a secret may look like a path
 		}
-		for _, name := range project.NamesIn(line, "") {
-			if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
-				continue // a secret may look like a path
-			}
-			pn.addName(name, why, isSettings, nil)
-			if beside := filepath.Join(filepath.Dir(abs), name.Text); isInPlace && !filepath.IsAbs(name.Text) && !dirContains(beside, pn.dir) {
-				if _, err := os.Lstat(beside); err == nil {
-					pn.addName(project.Name{Text: beside, Written: name.Written}, why, false, nil)
-				}
+		pn.addName(name, why, isSettings, nil)
+		if beside := filepath.Join(filepath.Dir(abs), name.Text); isInPlace && !filepath.IsAbs(name.Text) && !dirContains(beside, pn.dir) {
+			if _, err := os.Lstat(beside); err == nil {
+				pn.addName(project.Name{Text: beside, Written: name.Written}, why, false, nil)
 			}
 		}
 	}
 }
 
+// fileTexts is what a program or a configuration says.
+type fileTexts struct {
+	// words has all words of whole, perhaps each only once.
+	whole, words string
+	names        []project.Name
+}
+
+func readFileTexts(abs string, withRelativePaths, isShared bool) fileTexts {
+	src, _ := os.ReadFile(abs) // an error is reported when it is hashed
+	t := fileTexts{whole: string(src)}
+	t.words = t.whole
+	if isShared {
+		t.words = strings.Join(slices.Compact(slices.Sorted(strings.FieldsFuncSeq(t.whole, endsFileName))), " ")
+	}
+	for line := range strings.Lines(t.whole) {
+		if withRelativePaths || mayHaveAbsolutePath(line) {
+			t.names = append(t.names, project.NamesIn(line, "")...)
+		}
+	}
+	return t
+}
+
+func endsFileName(r rune) bool { return r <= ' ' || strings.ContainsRune(`/"'=,:;()[]<>`, r) }
+
 // jobFileKey matches a key that every job file has.
-var jobFileKey = lazyregexp.New(`(?m)^(command|run):`)
+var jobFileKey = lazyregexp.New(`(?m)^(command|run|steps):`)
 
 // noteFileNames notes which inputs a text calls by their names.
 func (pn *pathNamer) noteFileNames(text string) {
-	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/"'=,:;()[]<>`, r) }) {
+	for word := range strings.FieldsFuncSeq(text, endsFileName) {
 		if _, isInput := pn.fileNames[word]; isInput {
 			pn.fileNames[word] = true
 		}

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/big"
@@ -326,15 +327,49 @@ func listItems(n *node) []*node {
 	return n.items
 }
 
+// keys returns those of a mapping, which may be nil.
+func (n *node) keys() (keys []*node) {
+	for _, e := range cmp.Or(n, &node{}).entries {
+		keys = append(keys, e.key)
+	}
+	return keys
+}
+
+// takeKeys moves these keys out of a mapping into a new one.
+func (n *node) takeKeys(keys ...string) *node {
+	taken := *n
+	taken.entries = slices.DeleteFunc(slices.Clone(n.entries), func(e entry) bool { return !slices.Contains(keys, e.key.text) })
+	n.entries = slices.DeleteFunc(n.entries, func(e entry) bool { return slices.Contains(keys, e.key.text) })
+	return &taken
+}
+
+// clone copies all values, since loading a job rewrites their texts.
+func (n *node) clone() *node {
+	c := *n
+	c.items, c.entries = slices.Clone(n.items), slices.Clone(n.entries)
+	for i, item := range c.items {
+		c.items[i] = item.clone()
+	}
+	for i, e := range c.entries {
+		c.entries[i].val = e.val.clone()
+	}
+	return &c
+}
+
+// unsetVariable removes any definition of a variable from a job.
+func (n *node) unsetVariable(name string) {
+	for _, other := range []string{"env", "passEnv", "secrets"} {
+		if v := n.get(other); v != nil {
+			v.entries = slices.DeleteFunc(v.entries, func(e entry) bool { return e.key.text == name })
+			v.items = slices.DeleteFunc(v.items, func(it *node) bool { return it.isScalar() && it.text == name })
+		}
+	}
+}
+
 // setVariable adds a variable to the mapping or list under key, replacing any
 // definition in the file.
 func (n *node) setVariable(key string, name, val *node) {
-	for _, other := range []string{"env", "passEnv", "secrets"} {
-		if v := n.get(other); v != nil {
-			v.entries = slices.DeleteFunc(v.entries, func(e entry) bool { return e.key.text == name.text })
-			v.items = slices.DeleteFunc(v.items, func(it *node) bool { return it.isScalar() && it.text == name.text })
-		}
-	}
+	n.unsetVariable(name.text)
 	at := n.get(key)
 	if at == nil {
 		at = &node{kind: kindList, src: name.src, line: 1, col: 1}

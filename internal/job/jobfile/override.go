@@ -66,6 +66,9 @@ func applySettings(root *node, set []string) []Diagnostic {
 // sweep.params.model.depth is the parameter model.depth. A last part such as steps is a key of the
 // parameter before it, unless the file has a parameter of the whole name.
 func splitSettingPath(root *node, path string) []string {
+	if keys := strings.SplitN(path, ".", 3); len(keys) == 3 && keys[0] == "steps" {
+		return slices.Concat(keys[:2], splitSettingPath(root.get("steps").get(keys[1]), keys[2]))
+	}
 	name, ok := strings.CutPrefix(path, "sweep.params.")
 	if !ok || slices.Contains(strings.Split(name, "."), "") {
 		return strings.Split(path, ".")

@@ -32,12 +32,15 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	if other := diagnoseOtherFile(name, src, root); other != nil {
 		return nil, &Error{[]Diagnostic{*other}}
 	}
-	if ds == nil {
+	isFlow := root.get("steps") != nil
+	if ds == nil && !isFlow {
 		ds = o.applyOverrides(root)
 	}
 	var file *File
 	var err error = &Error{sortDiagnostics(ds)}
-	if ds == nil {
+	if ds == nil && isFlow {
+		file, err = decodeFlow(name, root, o)
+	} else if ds == nil {
 		file, err = decodeFile(name, root)
 	}
 	if invisible == nil {

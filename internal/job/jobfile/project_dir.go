@@ -56,6 +56,12 @@ type projectDir struct {
 	environmentCache map[string]string       // of environmentOf, by directory
 }
 
+func (pd *projectDir) files() cachedFiles { return cachedFiles{pd.o.cache} }
+
+func (pd *projectDir) isProgram(abs string, size int64) bool {
+	return rememberFact(pd.o.cache, "is program", abs, func() bool { return project.IsProgram(abs, size) })
+}
+
 // jobDir returns the directory of the job file, which the paths in its keys are relative to.
 func (pd *projectDir) jobDir() string { return filepath.Dir(pd.jobFile) }
 
@@ -102,7 +108,7 @@ func (pd *projectDir) isTop(dir string) bool { return dirContains(dir, pd.jobDir
 
 // newFinder returns a Finder for the job's programs that has scanned nothing yet.
 func (pd *projectDir) newFinder() *project.Finder {
-	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources()}
+	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources(), Cache: pd.o.cache}
 	if pd.inPlace {
 		o.Dirs = append(o.Dirs, pd.base)
 	}
@@ -225,7 +231,7 @@ func (pd *projectDir) isIgnored(abs string, directory, whole bool) bool {
 		if pd.ignored == nil {
 			pd.ignored = map[string]*ignoreRules{}
 		}
-		pd.ignored[top] = newIgnoreRules(top, pd.jobFile, pd.o.Getenv)
+		pd.ignored[top] = rememberFact(pd.o.cache, "ignore rules", top, func() *ignoreRules { return newIgnoreRules(top, pd.jobFile, pd.o.Getenv) })
 	}
 	return pd.ignored[top].match(abs, directory, whole)
 }
@@ -254,8 +260,11 @@ func (pd *projectDir) environmentOf(dir string) string {
 // linkTarget returns the target of a symbolic link, and whether it is inside
 // the project.
 func (pd *projectDir) linkTarget(link string) (string, bool) {
-	to, err := os.Readlink(link)
-	if err != nil {
+	to := rememberFact(pd.o.cache, "link", link, func() string {
+		target, _ := os.Readlink(link)
+		return target
+	})
+	if to == "" {
 		return "", false
 	}
 	if !filepath.IsAbs(to) {
@@ -289,7 +298,7 @@ type dirSize struct {
 
 func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, error) {
 	var m dirSize
-	err := filepath.WalkDir(top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
+	err := fs.WalkDir(pd.files(), top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -308,7 +317,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			}
 			return nil
 		}
-		info, err := e.Info()
+		info, err := pd.files().entryInfo(p, e)
 		if err != nil {
 			return nil //nolint:nilerr // it is gone
 		}

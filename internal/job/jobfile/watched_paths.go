@@ -213,8 +213,10 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	name := sharding.InputName(it.input)
-	state := provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
-		return provenance.Ignores(w.out.Ignore, w.nameOf(path))
+	state := rememberFact(w.o.cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
+		return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
+			return provenance.Ignores(w.out.Ignore, w.nameOf(path))
+		})
 	})
 	watched, named := w.newWatchedPath(it.abs, name, state), cmp.Or(w.paths[it.abs], &namedPath{})
 	if !isFolder || len(w.out.Ignore) == 0 || state.Truncated {
@@ -225,7 +227,7 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 	}
 	watched.Copied = it.input.GetExternal() == ""
 	// A new file that merely matches a glob or lies in a folder of inputs is more likely the user's.
-	isPinned := named.pinned || project.IsProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
+	isPinned := named.pinned || w.isProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
 	watched.MayWrite = !isPinned && watched.MayWrite
 	watched.AlwaysInput = isPinned || !watched.MayWrite && !w.fileNames[filepath.Base(it.abs)]
 	if named.tasks != nil && (it.kind == outsideFile && !project.IsProgram(it.abs, it.size) || it.why == project.ByParameter) {

@@ -34,6 +34,8 @@ type Options struct {
 	// Mounts are the paths that are mounted in the tasks' image. A path in one
 	// is also looked for after KEY=, as dd and Hydra take it.
 	Mounts []string
+	// Cache keeps parsed programs for other Finders. It may be nil.
+	Cache Cache
 
 	// rootLink is set by a Probe: a link to "/", with which Base begins.
 	rootLink string
@@ -522,17 +524,19 @@ func (f *Finder) parsePythonFile(path string) *pyFile {
 		return got
 	}
 	f.pyFiles[path] = nil
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxSource {
-		return nil
+	parsed, err := Remember(f.Cache, "python", f.withoutRootLink(path), func() (pyFile, error) {
+		src := readSource(path)
+		if src == nil {
+			return pyFile{}, os.ErrInvalid
+		}
+		if extensionOf(path) == "ipynb" {
+			src = notebookCode(src)
+		}
+		return *parsePython(path, src), nil
+	})
+	if err == nil {
+		parsed.path, f.pyFiles[path] = path, &parsed
 	}
-	src, err := os.ReadFile(path)
-	if err != nil {
-		return nil
-	}
-	if extensionOf(path) == "ipynb" {
-		src = notebookCode(src)
-	}
-	f.pyFiles[path] = parsePython(path, src)
 	return f.pyFiles[path]
 }
 
