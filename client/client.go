@@ -286,8 +286,14 @@ func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.S
 
 // upload stores the inputs that the coordinator lacks.
 func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []string) error {
+	inputs, startDirs := slices.Clone(spec.GetInputs()), map[*volleyv1.Input]string{}
+	for _, step := range spec.GetFlow().GetSteps() {
+		for _, in := range step.GetSpec().GetInputs() {
+			inputs, startDirs[in] = append(inputs, in), step.GetSpec().GetLayout().GetStartDir()
+		}
+	}
 	var uploads []upload
-	for i, in := range spec.GetInputs() {
+	for i, in := range inputs {
 		if in.External != "" || in.Link != "" || in.Directory {
 			continue
 		}
@@ -299,7 +305,7 @@ func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []str
 		}
 		uploads = append(uploads, upload{in.Digest, func() error {
 			if in.Archive {
-				return c.putArchive(ctx, files[i], spec.GetLayout().GetStartDir(), in)
+				return c.putArchive(ctx, files[i], cmp.Or(startDirs[in], spec.GetLayout().GetStartDir()), in, inputs)
 			}
 			return c.PutFile(ctx, files[i], in.Digest)
 		}})
@@ -655,14 +661,20 @@ func (c *Client) PutFile(ctx context.Context, path string, digest []byte) error 
 }
 
 // putArchive stores the archive of an environment. It includes files that were
-// compiled since its digest was computed, so the input gets the current digest.
-func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volleyv1.Input) error {
+// compiled since its digest was computed, so the input gets the current digest, as
+// do its copies among all.
+func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volleyv1.Input, all []*volleyv1.Input) error {
 	root := cmp.Or(startDir, strings.TrimSuffix(dir, "/"+in.Path))
 	sum, size := sha256.New(), int64(0)
 	if err := environment.Pack(ctx, root, dir, io.MultiWriter(sum, sizeWriter{&size})); err != nil {
 		return &Error{Kind: Invalid, Op: "store " + dir, Msg: err.Error(), Err: err}
 	}
-	in.Digest, in.Size = sum.Sum(nil), size
+	before := in.Digest
+	for _, other := range all {
+		if other.Archive && slices.Equal(other.Digest, before) {
+			other.Digest, other.Size = sum.Sum(nil), size
+		}
+	}
 	return c.putBlob(ctx, dir, in.Digest, func(ctx context.Context) (io.ReadCloser, error) {
 		r, w := io.Pipe()
 		go func() { w.CloseWithError(environment.Pack(ctx, root, dir, w)) }()
@@ -728,6 +740,11 @@ func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Pl
 // KeepDone. It stores the submission's Blobs, which the coordinator compares with
 // those of earlier jobs.
 func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
+	if s.Spec.GetFlow() != nil { // an older coordinator would only miss a command
+		if err := c.checkKnowsFormat8(ctx, "plan job", s.Spec); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.checkKnowsImages(ctx, "plan job", s.Spec.GetContainer() != nil); err != nil {
 		return nil, err
 	}
@@ -780,6 +797,17 @@ func (c *Client) resolveRankOfTask(ctx context.Context, task, rank string) (Ref,
 	default:
 		return Ref{ID: d.GetChild().GetPointJob(), Index: number, Child: true, Rank: true}, nil
 	}
+}
+
+// Flow returns the state of each step of a flow.
+func (c *Client) Flow(ctx context.Context, id string) (*volleyv1.GetFlowResponse, error) {
+	return call(ctx, c, "describe flow", volleyv1.NewFlowServiceClient(c.conn).GetFlow, &volleyv1.GetFlowRequest{JobId: id})
+}
+
+// SendFlowEvent makes `event.NAME` true in a flow. It is durable on return, and may be repeated.
+func (c *Client) SendFlowEvent(ctx context.Context, id, name string) error {
+	_, err := call(ctx, c, "send event", volleyv1.NewFlowServiceClient(c.conn).SendFlowEvent, &volleyv1.SendFlowEventRequest{JobId: id, Event: name})
+	return err
 }
 
 // Describe returns jobs and tasks by id, in the order of the ids. Unknown ids
@@ -898,7 +926,12 @@ func (c *Client) Delete(ctx context.Context, ids ...string) error {
 // Rerun makes the failed tasks of an ended job runnable again, or all of its
 // tasks, and returns their number. It is never retried.
 func (c *Client) Rerun(ctx context.Context, id string, failedOnly bool) (uint64, error) {
-	r, err := call(ctx, c, "rerun job "+id, c.jobs.RerunJob, &volleyv1.RerunJobRequest{JobId: id, FailedOnly: failedOnly})
+	return c.RerunSteps(ctx, id, failedOnly, StepChoice{})
+}
+
+// RerunSteps is Rerun with a choice among the steps of a flow.
+func (c *Client) RerunSteps(ctx context.Context, id string, failedOnly bool, steps StepChoice) (uint64, error) {
+	r, err := call(ctx, c, "rerun job "+id, c.jobs.RerunJob, &volleyv1.RerunJobRequest{JobId: id, FailedOnly: failedOnly, From: steps.From, Only: steps.Only, Skip: steps.Skip})
 	return r.GetChildren(), err
 }
 

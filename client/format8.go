@@ -15,6 +15,8 @@ func featureOfFormat8(spec *volleyv1.JobSpec) string {
 		return slices.ContainsFunc(p.GetChoices().GetValues(), func(v *volleyv1.Value) bool { return v.GetJson() && v.GetStringValue() == "null" })
 	}
 	switch {
+	case spec.GetFlow() != nil:
+		return "`steps`"
 	case spec.GetOutputs() != nil:
 		return "`outputs`"
 	case spec.GetResults() != nil:

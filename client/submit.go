@@ -26,7 +26,8 @@ type Submission struct {
 	Spec *volleyv1.JobSpec
 
 	// Files are the local paths of Spec.Inputs, in the same order. For an archive
-	// it is the directory. External inputs are not read.
+	// it is the directory. External inputs are not read. For a flow they are those of
+	// one step after the other.
 	Files []string
 
 	// Blobs are those that the data set of a map names (Map.data). They are stored
@@ -94,3 +95,10 @@ func (w sizeWriter) Write(b []byte) (int, error) {
 	*w.n += int64(len(b))
 	return len(b), nil
 }
+
+// StepChoice names the steps of a flow that run again with all that follow them, that run alone, and that count as
+// succeeded without running.
+type StepChoice struct{ From, Only, Skip []string }
+
+// IsZero reports whether no step is named.
+func (s StepChoice) IsZero() bool { return len(s.From)+len(s.Only)+len(s.Skip) == 0 }

@@ -448,7 +448,7 @@ func (p *Processes) useSupervisor(j *Job) bool {
 	if p.Supervisor == nil || p.cfg.Apart == nil {
 		return p.Supervisor != nil
 	}
-	if !p.cfg.Apart(cmp.Or(j.Spec.GetCompanion().GetJob(), j.Number)) {
+	if !p.cfg.Apart(cmp.Or(j.Spec.GetStepOf().GetJob(), j.Spec.GetCompanion().GetJob(), j.Number)) {
 		return false
 	}
 	if err := p.Supervisor.Start(); err != nil {

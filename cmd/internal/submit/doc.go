@@ -6,6 +6,8 @@
 // A spec that depends on what other jobs make is deferred. Prepare finishes it if they have ended. Otherwise it is
 // submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec.
 //
+// The steps of a flow are loaded and uploaded with it, and never finished here: the coordinator submits them.
+//
 // It prints nothing: warnings are values. A coordinator's error about a field comes back with its position in
 // the job file. A job is durable when Submit returns. Nothing here is safe for concurrent use.
 package submit

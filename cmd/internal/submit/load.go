@@ -30,6 +30,8 @@ type Options struct {
 	Reuse, KeepDone, Accept bool
 	// Stored says that a schedule will submit the job. Otherwise a file with `schedule` runs once, for Day.
 	Stored bool
+	// Steps chooses among the steps of a flow.
+	Steps client.StepChoice
 	// Key is the idempotency key. Default: a new one for each submit.
 	Key string
 }
@@ -48,11 +50,16 @@ type Job struct {
 // Reuses reports whether results of earlier jobs count for this one.
 func (j *Job) Reuses() bool { return j.submission.Reuse }
 
+// withSteps returns the job and, if it is a flow, its steps.
+func (j *Job) withSteps() []*jobfile.Loaded { return append([]*jobfile.Loaded{j.Loaded}, j.Steps...) }
+
 // listBlobs makes the blobs of the job's records part of its submission.
 func (j *Job) listBlobs() {
 	j.submission.Blobs = nil
-	for _, b := range j.Data.Blobs() {
-		j.submission.Blobs = append(j.submission.Blobs, client.Blob(b))
+	for _, part := range j.withSteps() {
+		for _, b := range part.Data.Blobs() {
+			j.submission.Blobs = append(j.submission.Blobs, client.Blob(b))
+		}
 	}
 }
 
@@ -85,10 +92,16 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := chooseSteps(j.Spec, o.Steps); err != nil {
+		j.Close()
+		return nil, err
+	}
 	if o.Definition == nil && !o.Register {
 		l.projects.StateDir = o.StateDir
-		l.projects.Describe(ctx, j.Spec)
-		j.Spec.Provenance.Accept = o.Accept
+		for _, part := range j.withSteps() {
+			l.projects.Describe(ctx, part.Spec)
+			part.Spec.Provenance.Accept = o.Accept
+		}
 	}
 	// A command is named after its program, and results of `python3 a.py` must not be kept for `python3 b.py`.
 	// The jobs of a definition may be unrelated too.
@@ -96,8 +109,10 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	j.submission = client.Submission{
 		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && !j.NoReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
 	}
-	for _, in := range j.Inputs {
-		j.submission.Files = append(j.submission.Files, in.Path)
+	for _, part := range j.withSteps() {
+		for _, in := range part.Inputs {
+			j.submission.Files = append(j.submission.Files, in.Path)
+		}
 	}
 	j.listBlobs()
 	return j, nil

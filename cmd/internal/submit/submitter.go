@@ -71,7 +71,30 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 				return warnings, err
 			}
 		}
-		warnings = append(warnings, s.warnOfMistakes(ctx, j)...)
+		more, err := checkStepDependencies(ctx, s.Client, j, s.prepared)
+		if err != nil {
+			return warnings, err
+		}
+		warnings = slices.Concat(warnings, more, s.warnOfMistakes(ctx, j))
+	}
+	for _, part := range j.withSteps() {
+		more, err := s.prepareForNodes(ctx, part, j.options)
+		warnings = append(warnings, slices.DeleteFunc(more, func(w string) bool { return slices.Contains(warnings, w) })...)
+		if err != nil {
+			return warnings, err
+		}
+	}
+	return warnings, nil
+}
+
+// prepareForNodes sees to the variables, files and image that the tasks of a job or a step need.
+func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Options) (warnings []string, _ error) {
+	// With .volley the job records PATH, HOME and the like of this process, because another one may run its tasks.
+	// A job of AWS Batch gets the worker's, as through the endpoint: only the coordinator knows whether it has an
+	// image. Protobuf strings must be valid UTF-8.
+	if env := executor.BaseEnv(); s.Embedded != nil && j.Spec.GetAws() == nil && utf8.ValidString(strings.Join(env, " ")) {
+		hasOwnPrograms := j.Spec.GetContainer() != nil
+		j.Spec.BaseEnv = slices.DeleteFunc(env, func(v string) bool { return hasOwnPrograms && strings.HasPrefix(v, "PATH=") })
 	}
 	if s.Embedded == nil && j.Spec.GetWorkdir() == "" {
 		warnings = append(warnings, largeFileWarnings(j.Spec)...)
@@ -79,7 +102,7 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && sandbox.PathToShow(to+"/part", "") != "" {
 		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
 	}
-	if j.LocalImage == nil || j.options.DryRun {
+	if j.LocalImage == nil || o.DryRun {
 		return warnings, nil
 	}
 	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
@@ -181,7 +204,7 @@ func largeFileWarnings(spec *volleyv1.JobSpec) []string {
 		render.Clean(largest.Path), render.Bytes(largest.Size), verb, render.Clean(largest.External))}
 }
 
-func (s *Submitter) storeLocalImage(ctx context.Context, j *Job) error {
+func (s *Submitter) storeLocalImage(ctx context.Context, j *jobfile.Loaded) error {
 	img, bytes := j.Spec.GetContainer().GetImage(), int64(0)
 	for _, v := range img.GetVariants() {
 		for _, layer := range v.GetLayers() {
@@ -291,13 +314,6 @@ func refersToEarlierJobs(j *Job) bool {
 }
 
 func (s *Submitter) submitOne(ctx context.Context, j *Job) error {
-	// With .volley the job records PATH, HOME and the like of this process, because another one may run its tasks.
-	// A job of AWS Batch gets the worker's, as through the endpoint: only the coordinator knows whether it has an
-	// image. Protobuf strings must be valid UTF-8.
-	if env := executor.BaseEnv(); s.Embedded != nil && j.Spec.GetAws() == nil && utf8.ValidString(strings.Join(env, " ")) {
-		hasOwnPrograms := j.Spec.GetContainer() != nil
-		j.Spec.BaseEnv = slices.DeleteFunc(env, func(v string) bool { return hasOwnPrograms && strings.HasPrefix(v, "PATH=") })
-	}
 	submission := j.submission
 	submission.Key = cmp.Or(submission.Key, rand.Text())
 	send := func() (_ string, err error) {
