@@ -30,7 +30,7 @@ const (
 	// that follows one of the jobs can take it first.
 	handoverDelay = 300 * time.Millisecond
 	// The process exits after idleFor without running or waiting tasks, and after stuckFor if
-	// tasks wait but cannot run.
+	// tasks wait but cannot run. It stays while a flow has not ended.
 	idleFor, stuckFor = time.Second, time.Minute
 )
 
@@ -159,6 +159,10 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 			quiet = now
 		}
 		if now.Sub(quiet) < idleFor && now.Sub(still) < stuckFor {
+			continue
+		}
+		if len(unfinishedFlows(ctx, s)) > 0 {
+			quiet, still = now, now
 			continue
 		}
 		// Stop taking tasks. This fails at once if one has just started.

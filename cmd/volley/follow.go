@@ -70,12 +70,14 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 		}
 		if never, ok := errors.AsType[*progress.UnschedulableError](err); ok {
 			// No other worker can join, so the job would wait forever.
-			if err := s.Terminate(ctx, id, never.Reason); err != nil && client.Kind(err) != client.Refused {
+			if err := s.Terminate(ctx, never.Job, never.Reason); err != nil && client.Kind(err) != client.Refused {
 				return job, err
 			}
-			f.view = nil // the summary says why
+			if never.Job == id {
+				f.view = nil // the summary says why
+			}
 			if never.Remedy != "" {
-				fmt.Fprintf(stderr, "job %s: %s\n", id, render.Clean(never.Remedy))
+				fmt.Fprintf(stderr, "job %s: %s\n", never.Job, render.Clean(never.Remedy))
 			}
 			continue
 		}

@@ -136,6 +136,8 @@ func selectOutputs(ctx context.Context, s *session, args []string, o getOptions)
 	}
 	switch {
 	case err != nil:
+	case job.GetFlow():
+		err = flowNeedsStep("get", selection.Job)
 	case outputs == nil:
 		err = &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s keeps no files: name them under `outputs` in its job file", ref.ID)}
 	case ref.Child && o.best > 0:

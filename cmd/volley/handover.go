@@ -36,10 +36,11 @@ func handOverJobs(ctx context.Context, a *app, s *session, n sessionOptions, err
 		}
 	})
 	others := otherActiveJobs(context.WithoutCancel(ctx), s, own)
+	flows := slices.DeleteFunc(unfinishedFlows(context.WithoutCancel(ctx), s), func(id string) bool { return slices.Contains(own, id) })
 	switch {
-	case goOn && os.Getpid() != 1:
+	case (goOn || len(flows) > 0) && os.Getpid() != 1:
 		dir := s.embedded.Dir()
-		alone := slices.DeleteFunc(others, s.embedded.IsFollowed)
+		alone := slices.DeleteFunc(withoutRepeats(slices.Concat(others, flows)), s.embedded.IsFollowed)
 		s.afterClose = func() { continueInBackground(a.err, dir, n, alone) }
 	case lerr != nil && len(others) > 0:
 		fmt.Fprintln(a.err, handedBackText(others))
@@ -52,7 +53,7 @@ func otherActiveJobs(ctx context.Context, s *session, own []string) (ids []strin
 		if err != nil {
 			break // the list is only for a message
 		}
-		if c := j.GetCounts(); c.GetRunning()+c.GetStarting() > 0 && !slices.Contains(own, j.Id) {
+		if c := j.GetCounts(); c.GetRunning()+c.GetStarting() > 0 && j.GetFlowId() == "" && !slices.Contains(own, j.Id) {
 			ids = append(ids, j.Id)
 		}
 	}

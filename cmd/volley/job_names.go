@@ -20,7 +20,7 @@ func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) 
 	if other != nil {
 		fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
 	}
-	return ref, err
+	return ref, explainMissingStep(ctx, s, name, err)
 }
 
 // resolveWithOwner is Resolve. It also returns the job if it is another user's and was not given by its id.

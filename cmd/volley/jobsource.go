@@ -56,6 +56,11 @@ func (j *jobSource) register(cmd *cobra.Command) {
 	f.StringArrayVar(&j.Mounts, "mount", nil, "show a path of the node in the image: `SOURCE:TARGET`, or SOURCE:TARGET:ro (repeatable)")
 }
 
+func (j *jobSource) registerFlowFlags(cmd *cobra.Command) {
+	registerStepFlags(cmd, &j.Steps)
+	cmd.Flags().StringVar(&j.Day, "day", "", "the `date` that {day} stands for in a flow or a file with a schedule (default: that of the run that is continued, or today)")
+}
+
 // isFile is false for a COMMAND and for a definition. Those run every time.
 func (j *jobSource) isFile() bool { return j.Command == nil && j.definition == "" }
 

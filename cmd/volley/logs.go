@@ -34,7 +34,8 @@ func newLogsCommand(a *app) *cobra.Command {
 		Long: `Print the output of a task: its stdout to stdout, its stderr to stderr.
 
 For an array job, name one task, or use --all or --failed to print one task after
-the other, with the index before each line.`,
+the other, with the index before each line. For a flow, all steps are printed,
+with their names; FLOW.STEP is one of them.`,
 		Example:           "  volley logs 3:17\n  volley logs -f 4\n  volley logs 3 --failed --tail 5",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
@@ -79,6 +80,10 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 			ref, d.Job = client.Ref{ID: point.Id}, point
 		}
 		switch {
+		case d.Job.Flow && ref.Child:
+			return flowNeedsStep("logs", d)
+		case d.Job.Flow:
+			return printFlowLogs(ctx, a, s, ref.ID, o)
 		case !ref.Child && d.Job.MultiNode && !o.failed:
 			return printRankLogs(ctx, a, s, ref, o)
 		case ref.Child || !d.Job.Array && !d.Job.MultiNode:

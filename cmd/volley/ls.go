@@ -36,7 +36,7 @@ func newLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls [JOB]",
 		Short: "List jobs, or the tasks of a job",
-		Long:  "List jobs, newest first, or the tasks of one job by index.",
+		Long:  "List jobs, newest first, or the tasks of one job by index, or the steps of a flow.",
 		Example: "  volley ls --state running,failed\n  volley ls --sort stopped --since 24h\n" +
 			"  volley ls digits-sweep --state failed -o json",
 		Args:              cobra.MaximumNArgs(1),
@@ -103,6 +103,13 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		d, err := s.Job(ctx, client.Ref{ID: ref.ID})
 		if err != nil {
 			return err
+		}
+		if d.Job.Flow {
+			flow, err := s.Flow(ctx, ref.ID)
+			if err != nil {
+				return err
+			}
+			return printList(a, format, "steps", stepListing(d.Job), firstN(render.Slice(stepsIn(flow, req.States)), o.limit, &more))
 		}
 		tasks := s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: ref.ID, States: req.States, PageSize: req.PageSize})
 		what := "tasks"

@@ -4,7 +4,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -32,6 +34,9 @@ func copyOutputs(ctx context.Context, a *app, s *session, job string, results []
 // restoreOutputs completes the `to` of a job that this command has submitted: with the outputs of reused results,
 // and those that a node could not copy.
 func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
+	if job.GetFlow() {
+		return restoreStepOutputs(ctx, a, s, job, spec)
+	}
 	to := spec.GetOutputs().GetTo()
 	if to == "" || !hasResults(job) {
 		return nil
@@ -48,6 +53,22 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		fmt.Fprintf(a.err, "%s (%s) restored to %s\n", render.Plural(copied.Files, "output"), render.Bytes(copied.Bytes), render.Clean(to))
 	}
 	return nil
+}
+
+func restoreStepOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
+	steps := spec.GetFlow().GetSteps()
+	hasDestination := func(step *volleyv1.FlowStep) bool { return step.GetSpec().GetOutputs().GetTo() != "" }
+	if !slices.ContainsFunc(steps, hasDestination) {
+		return nil
+	}
+	flow, err := s.Flow(ctx, job.GetId())
+	for _, step := range flow.GetSteps() {
+		if hasResults(step.GetJob()) {
+			d, jobErr := s.Job(ctx, client.Ref{ID: step.GetJob().GetId()}) // for the values of its placeholders
+			err = errors.Join(err, jobErr, restoreOutputs(ctx, a, s, d.GetJob(), d.GetSpec()))
+		}
+	}
+	return err
 }
 
 // warnOfMissingCopies says which of the first few jobs have outputs that a node could not copy to their `to`.

@@ -20,12 +20,16 @@ import (
 
 func newRerunCommand(a *app) *cobra.Command {
 	var all, failed bool
+	var steps client.StepChoice
 	c := &cobra.Command{
 		Use:   "rerun JOB",
 		Short: "Run tasks of an ended job again",
 		Long: `Run the failed tasks of an ended job again, or all tasks with --all. Each gets its
 full number of attempts. Records of a map that were skipped are tried again by
-running the job file again. The job keeps its files and the digest of its image.`,
+running the job file again. The job keeps its files and the digest of its image.
+
+A flow continues with the steps that fail it and those that follow them, unless
+--from, --only or --skip choose otherwise.`,
 		Example:           "  volley rerun 3 && volley wait 3",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
@@ -36,21 +40,22 @@ running the job file again. The job keeps its files and the digest of its image.
 			case !all && !failed:
 				return usagef("--failed=false leaves nothing to run again; --all means all tasks")
 			}
-			return runRerun(cmd.Context(), a, args[0], all)
+			return runRerun(cmd.Context(), a, args[0], all, steps)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "run all tasks again")
 	c.Flags().BoolVar(&failed, "failed", true, "run the failed and cancelled tasks again")
+	registerStepFlags(c, &steps)
 	return c
 }
 
-func runRerun(ctx context.Context, a *app, name string, all bool) error {
+func runRerun(ctx context.Context, a *app, name string, all bool, steps client.StepChoice) error {
 	return a.withSession(ctx, func(s *session) error {
 		ids, err := resolveJobIDs(ctx, s, a.err, "rerun", []string{name})
 		if err != nil {
 			return err
 		}
-		n, err := s.Rerun(ctx, ids[0], !all)
+		n, err := s.RerunSteps(ctx, ids[0], !all, steps)
 		if err != nil {
 			return err
 		}
@@ -75,6 +80,8 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 		noun := "task"
 		if job.GetMultiNode() {
 			noun = "rank"
+		} else if job.GetFlow() {
+			noun = "step"
 		}
 		queued := render.Plural(n, noun)
 		if n == 0 && job.GetRecords().GetGrowing() {

@@ -99,6 +99,8 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 // rowKind decides whether the rows are tasks or records.
 func rowKind(o resultsOptions, d *volleyv1.JobDetail) (export.RowKind, error) {
 	switch {
+	case d.Job.Flow && (o.records || o.dirs || o.history || o.plot != "" || o.sort == "metric"):
+		return 0, flowNeedsStep("results", d)
 	case o.records && d.Job.GetRecords() == nil: // checked here, since an older coordinator would list tasks
 		return 0, usagef("--records: job %s is not a map, or an older volley submitted it", d.Job.Id)
 	case !o.records && (o.tasks || o.dirs || !d.Job.GetRecords().GetHasRows()):
@@ -174,6 +176,9 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 			req.Limit = 0
 		}
 		rows := s.Results(ctx, req)
+		if d.Job.Flow {
+			rows = firstN(stepResults(ctx, s, req), int(req.Limit), nil)
+		}
 		if o.history { // like records, steps have no times and exit codes
 			rows, opts.Rows, opts.NoError = historyRows(ctx, a, s, req), export.Records, true
 		}

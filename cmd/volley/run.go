@@ -54,6 +54,9 @@ each task runs. --accept declares that what has changed does not matter, for goo
 does the same work (the same points, command and inputs), run follows that job, and
 runs the rest itself if the other command is interrupted.
 
+A file with steps is a flow. Running it again continues with the steps that failed or
+changed, and those that follow them; --from, --only and --skip choose otherwise.
+
 ` + sourceHelp + `
 A COMMAND or a definition runs every time. With --keep-done it does not run again if it has succeeded
 before with the same files; add --set name=NAME to keep that result even if they have
@@ -77,7 +80,8 @@ With -o json the last line on stdout is one JSON object: jobId, name, state,
 total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
 metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
 skipped, the points that were done before. These count tasks; a map has records
-too: total, reused, done, failed, and errors with the first that failed or were skipped.`,
+too: total, reused, done, failed, and errors with the first that failed or were skipped.
+A flow has day, events and steps.`,
 		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
@@ -89,6 +93,7 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
 	o.from.registerDefinitionFlag(a, c)
+	o.from.registerFlowFlags(c)
 	f := c.Flags()
 	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
@@ -160,7 +165,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.logs && !o.from.DryRun {
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
-		r.output = newOutputFollower(a, l.Size, interrupt)
+		r.output = newOutputFollower(a, l.Size > 1 || l.Steps != nil, interrupt)
 	}
 	switch {
 	case forPeople && r.output != nil, !forPeople && a.terminal(a.err):
@@ -223,7 +228,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 			return err
 		}
 		if r.output != nil {
-			r.output = newOutputFollower(a, l.Size, interrupt)
+			r.output = newOutputFollower(a, l.Size > 1 || l.Steps != nil, interrupt)
 		}
 	}
 }
@@ -283,6 +288,8 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	switch {
 	case r.options.keepGoing:
 	case r.job.Spec.GetMultiNode() != nil && !r.job.Array: // the job ends or retries as a whole
+	case r.job.Steps != nil:
+		fmt.Fprintln(r.err, "--keep-going=false is ignored: in a flow, `after` says what follows a failure")
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:
@@ -310,7 +317,9 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	r.fetchCompletedSpec(ctx, id)
 	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
 	ctx = context.WithoutCancel(ctx)
-	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
+	// The steps of a flow are read from the coordinator, whose process may have ended with the flow.
+	printErr := r.session.retryOnRejoin(ctx, sessionOptions{}, func() error { return r.printResult(ctx, job) })
+	if err := errors.Join(printErr, restoreErr); err != nil {
 		return false, err
 	}
 	if !r.options.from.isFile() && !r.job.Array && !job.MultiNode {
@@ -368,11 +377,14 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		return nil
 	}
 	if r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
-		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(l)}, render.Field{Name: "watched", Value: watchedObjects(l)})
+		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(withFilesOfSteps(l))}, render.Field{Name: "watched", Value: watchedObjects(l)})
 		if c := l.Spec.GetContainer(); c != nil {
 			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
 		}
 		return render.One(r.out, r.format, o)
+	}
+	if p.GetFlow() != nil {
+		return r.printFlowPlan(p)
 	}
 	if p.GetDeferred() != nil {
 		fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
@@ -398,6 +410,16 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		return errors.Join(printRunReasons(r.messages, style, l.Spec, p), printFiles(r.messages, style, l), printWatched(r.messages, style, l, p))
 	}
 	return nil
+}
+
+// printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
+func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse) error {
+	fmt.Fprintln(r.messages, flowPlanText(p))
+	if !r.options.from.DryRun {
+		return nil
+	}
+	fmt.Fprintf(r.messages, "{day} is %s\n\n%s", p.GetFlow().GetDay(), newFlowPicture(r.app, r.messages, p.GetFlow()).Plan())
+	return printFiles(r.messages, r.style(r.messages), withFilesOfSteps(r.job.Loaded))
 }
 
 // sizeText is the size of a job with this many tasks, in the unit of planText.
@@ -505,12 +527,24 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	case render.FormatName:
 		_, err := fmt.Fprintln(r.out, job.Id)
 		return err
-	case render.FormatYAML:
-		return render.One(r.out, r.format, r.outcome(ctx, job))
-	case render.FormatJSON:
-		b, err := r.outcome(ctx, job).Compact()
+	case render.FormatYAML, render.FormatJSON:
+		outcome, err := withSteps(ctx, r.session, job, r.outcome(ctx, job))
+		if err != nil {
+			return err
+		}
+		if r.format == render.FormatYAML {
+			return render.One(r.out, r.format, outcome)
+		}
+		b, err := outcome.Compact()
 		if err == nil {
 			_, err = fmt.Fprintf(r.out, "%s\n", b)
+		}
+		return err
+	}
+	if job.GetFlow() {
+		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id)
+		if err == nil {
+			_, err = fmt.Fprintf(r.messages, "\nnext: %s\n", nextFlowCommands(flow, r.job.Reuses() && r.options.from.Steps.IsZero()))
 		}
 		return err
 	}
@@ -585,10 +619,10 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 }
 
 // newOutputFollower returns the printer of --logs. onWriteError is called when its pipe is closed.
-func newOutputFollower(a *app, tasks uint64, onWriteError func()) *tasklog.Follower {
+func newOutputFollower(a *app, withPrefix bool, onWriteError func()) *tasklog.Follower {
 	surviveClosedPipes() // to stop the tasks
 	var prefix func(*volleyv1.Job, uint64) string
-	if tasks > 1 {
+	if withPrefix {
 		style := a.outStyle()
 		prefix = func(j *volleyv1.Job, index uint64) string { return tasklog.Prefix(style, j, index) }
 	}

@@ -165,3 +165,21 @@ func fileObjects(l *jobfile.Loaded) []any {
 	}
 	return out
 }
+
+// withFilesOfSteps returns a job that has each file of a flow's steps once. Any other job is returned as it is.
+func withFilesOfSteps(l *jobfile.Loaded) *jobfile.Loaded {
+	if l.Steps == nil {
+		return l
+	}
+	all, seen := &jobfile.Loaded{Spec: &volleyv1.JobSpec{}}, map[string]bool{}
+	for _, step := range l.Steps {
+		for i, in := range step.Inputs {
+			if !seen[in.Path] {
+				in.Why = step.Spec.GetName() + ": " + in.Why
+				all.Inputs, all.Spec.Inputs = append(all.Inputs, in), append(all.Spec.Inputs, step.Spec.GetInputs()[i])
+			}
+			seen[in.Path] = true
+		}
+	}
+	return all
+}

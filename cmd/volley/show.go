@@ -26,7 +26,7 @@ func newShowCommand(a *app) *cobra.Command {
 		Short: "Describe jobs or tasks",
 		Long: `Describe a job: counts, times, failures by reason, the best points of a sweep with a
 metric, the ranks of a multi-node job. For a task: parameters, attempts, the location
-of its files, output and GPU usage.
+of its files, output and GPU usage. For a flow: the graph of its steps.
 
 With several arguments, JSON and YAML output is an array.`,
 		Example:           "  volley show digits-sweep\n  volley show 3:17 -o json\n  volley ls --state failed -o name | xargs volley show",
@@ -68,11 +68,29 @@ func runShow(ctx context.Context, a *app, names []string) error {
 			return nil
 		case format != render.FormatJSON && format != render.FormatYAML:
 			return showAll(ctx, a, s, refs, details)
-		case len(details) == 1:
-			return render.One(a.out, format, render.Message(details[0]))
 		}
-		return render.Listing[*volleyv1.JobDetail]{}.Write(a.out, format, a.outStyle(), 0, render.Slice(details))
+		return printDetails(ctx, a, s, format, details)
 	})
+}
+
+// printDetails prints JSON or YAML.
+func printDetails(ctx context.Context, a *app, s *session, format render.Format, details []*volleyv1.JobDetail) (err error) {
+	objects := make([]render.Object, len(details))
+	for i, d := range details {
+		if objects[i], err = withSteps(ctx, s, d.GetJob(), render.Message(d)); err != nil {
+			return err
+		}
+	}
+	if len(objects) == 1 {
+		return render.One(a.out, format, objects[0])
+	}
+	array := render.NewArray(a.out, format)
+	for _, object := range objects {
+		if err := array.Add(object); err != nil {
+			return err
+		}
+	}
+	return array.Close()
 }
 
 func showAll(ctx context.Context, a *app, s *session, refs []client.Ref, details []*volleyv1.JobDetail) error {
@@ -118,6 +136,9 @@ func (f *facts) String() string {
 }
 
 func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
+	if d.Job.Flow {
+		return showFlow(ctx, a, s, d)
+	}
 	r := buildReport(ctx, a, s, d.Job, d.Spec)
 	if d.Child != nil && !d.Job.Array {
 		r.Files = "" // listed with the facts below
@@ -149,6 +170,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
 	f.add("placement", "%s", placementText(d.Spec.GetPlacement()))
+	f.add("step of job", "%s", j.FlowId)
 	f.add("runs task", "%s", j.SweepTask)
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
 	if c := d.Spec.GetCheckpoint(); c != nil && !j.Hidden {

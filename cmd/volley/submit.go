@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -33,7 +34,8 @@ func newSubmitCommand(a *app) *cobra.Command {
 		Long: `Submit a job and return when it is durable.
 
 The embedded coordinator keeps the job; it runs as soon as a worker does:
-with the next run, wait or dev in this directory.
+with the next run, wait or dev in this directory. A flow starts at once, in a background
+process that lasts until it has ended.
 
 Several files that end in .yaml, .yml or .json are all read first, then submitted in
 their order until one is refused. More than 64 go side by side and get their ids in
@@ -49,6 +51,7 @@ to each file; with --key, repeating the command submits those that are missing.
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
 	o.from.registerDefinitionFlag(a, c)
+	o.from.registerFlowFlags(c)
 	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project")
 	c.Flags().BoolVar(&o.from.KeepDone, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
@@ -68,6 +71,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	o.from.Reuse = o.from.Reuse || !o.from.Steps.IsZero() // the other steps stay as they were
 	files := o.files
 	if files == nil {
 		files = []string{o.from.File}
@@ -115,6 +119,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	refusal := submitter.Submit(ctx, jobs...)
 	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *submit.Job) bool { return j.Response == nil })
+	startFlowsOnClose(a, s, submitted)
 	if len(submitted) > 0 {
 		err = printSubmitted(a, s, format, submitted, hints, len(jobs) > 1)
 	}
@@ -125,6 +130,19 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		err = cmp.Or(err, restoreOutputs(ctx, a, s, j.Response.GetJob(), j.Spec))
 	}
 	return cmp.Or(refusal, err)
+}
+
+// startFlowsOnClose starts the background process for flows, whose times would otherwise pass unnoticed.
+func startFlowsOnClose(a *app, s *session, jobs []*submit.Job) {
+	var ids []string
+	for _, j := range jobs {
+		if job := j.Response.GetJob(); job.GetFlow() && !client.Terminal(job.GetState()) {
+			ids = append(ids, job.GetId())
+		}
+	}
+	if len(ids) > 0 && s.embedded != nil && !s.embedded.HasWorker() {
+		s.afterClose = func() { continueInBackground(a.err, s.embedded.Dir(), sessionOptions{}, ids) }
+	}
 }
 
 // printSubmitted prints the jobs in the order of their files. hints say which start without the checkpoints
@@ -160,7 +178,7 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 		}
 	}
 	switch {
-	case s.embedded == nil || s.embedded.HasWorker():
+	case s.embedded == nil || s.embedded.HasWorker() || s.afterClose != nil:
 	case len(ids) == 1:
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 	default:

@@ -98,8 +98,13 @@ func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.J
 			fmt.Fprintf(a.err, "job %s: %s\n", j.GetId(), render.Clean(failure))
 		}
 	}
-	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() == 0 })
+	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() == 0 || jobExitError(j) == nil })
 	for _, j := range failed[:min(len(failed), most)] {
+		if j.GetFlow() {
+			fmt.Fprintln(a.err)
+			_, _ = printFlow(ctx, a, s, a.err, j.GetId()) // it has ended either way
+			continue
+		}
 		d, jobErr := s.Job(ctx, client.Ref{ID: j.GetId()})
 		e, explainErr := s.Explain(ctx, client.Ref{ID: j.GetId()})
 		if jobErr != nil || explainErr != nil {

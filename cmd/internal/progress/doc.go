@@ -9,6 +9,8 @@
 // shows beyond the counts (best point, failures, log lines) is fetched with a deadline of a second
 // and left out when that fails: a slow call must not freeze the view.
 //
+// A flow is shown as the graph of its steps: see FlowPicture.
+//
 // Rates are those of the last half minute and leave out the points that were reused from an earlier
 // job, which would make the estimate for a resumed sweep far too short.
 //

@@ -41,6 +41,8 @@ var ErrStopped = errors.New("stopped following")
 
 // UnschedulableError is returned by Follow, with OnlyNode set, for a job that can never start.
 type UnschedulableError struct {
+	// Job is the one that is followed, or a step of it.
+	Job string
 	// Reason is a sentence with numbers, Remedy what would change it.
 	Reason, Remedy string
 }
@@ -78,6 +80,8 @@ type Follower struct {
 	// warnedOfCommits is set once why.NeverCommitted has been shown.
 	warnedOfCommits bool
 	nextFetch       time.Time
+	// steps know why the steps of a flow wait, by the ids of their jobs.
+	steps map[string]*Follower
 }
 
 // Follow shows the job until it is terminal, and returns its last state. If the context ends first,
@@ -130,6 +134,12 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		now := time.Now()
+		if job.GetFlow() {
+			if err := f.showFlow(ctx, job, now); err != nil {
+				return job, err
+			}
+			continue
+		}
 		f.fetchDetails(ctx, job, now, false)
 		f.raiseAlarm(ctx, job)
 		if err := f.explainWait(ctx, job, now); err != nil {
@@ -139,6 +149,40 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		curves := f.curves.get(ctx, f.Client, job, time.Now())
 		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
 	}
+}
+
+// showFlow fetches and shows the steps of a flow, less often while none runs.
+func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Time) error {
+	if now.Before(f.nextFetch) && !client.Terminal(job.GetState()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	flow, err := f.Client.Flow(ctx, job.GetId())
+	if err != nil {
+		return nil //nolint:nilerr // the watch reports a lasting error
+	}
+	pause, running := detailsInterval, map[string]*Follower{}
+	for _, step := range flow.GetSteps() {
+		if step.GetState() != stepRunning || step.GetJob() == nil {
+			continue
+		}
+		follower := cmp.Or(f.steps[step.GetJob().GetId()], &Follower{Client: f.Client, OnlyNode: f.OnlyNode, Stopping: f.Stopping})
+		pause, running[step.GetJob().GetId()] = frameInterval, follower
+		if err := follower.explainWait(ctx, step.GetJob(), now); err != nil {
+			return err
+		}
+		step.Reason = cmp.Or(ExplanationText(follower.wait.explanation), step.GetReason())
+		if wait := step.GetJob().GetImageWait(); wait != nil {
+			step.Reason = render.ImageWait(wait, now)
+		}
+	}
+	if f.steps == nil || len(f.steps) > 0 { // the next step may be about to start
+		pause = frameInterval
+	}
+	f.steps, f.nextFetch = running, now.Add(max(pause, 10*time.Since(now)))
+	f.View.Update(State{Job: job, Flow: flow, Stopping: f.Stopping}, now)
+	return nil
 }
 
 func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job) {
@@ -155,7 +199,7 @@ func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job) {
 func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time.Time, last bool) {
 	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // a retry of ranks lowers the count
 	best := job.Best != nil && (f.best == nil || f.best.Index != job.Best.Index || f.best.GetMetric() != job.Best.Value)
-	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping
+	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping && !job.GetFlow()
 	if f.seenAttempt == 0 {
 		f.seenAttempt = job.GetGangAttempt()
 		if c := job.GetCounts(); c.GetStarting()+c.GetRunning() == 0 {
@@ -322,7 +366,7 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 		return nil // the watch reports a lasting error
 	}
 	if f.OnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
-		return &UnschedulableError{Reason: e.Reason, Remedy: e.Remedy}
+		return &UnschedulableError{Job: job.Id, Reason: e.Reason, Remedy: e.Remedy}
 	}
 	f.wait.explanation = nil
 	if e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE && now.Sub(f.wait.since) >= explainAfter {

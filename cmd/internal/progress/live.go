@@ -37,6 +37,11 @@ func (l *Live) Update(s State, now time.Time) {
 	width := max(l.Width()-1, 20)
 	var b strings.Builder
 	l.writeTitle(&b, s, now, width)
+	if s.Flow != nil && !s.Stopping {
+		l.writeFlow(&b, s.Flow, now, width)
+		l.draw(b.String())
+		return
+	}
 	l.writeBar(&b, s, width)
 	l.writeLine(&b, fitSegments(append([]segment{{text: "  "}}, statusLine(s, &l.meter)...), width), width)
 	if w := s.Job.GetImageWait(); w != nil && !s.Stopping {
@@ -62,6 +67,22 @@ func (l *Live) Update(s State, now time.Time) {
 		l.writeLine(&b, []segment{{text: "  " + CurveText(s.Job, h, l.ASCII)}}, width)
 	}
 	l.draw(b.String())
+}
+
+// writeFlow draws no more than a terminal of 20 lines shows: what has scrolled away cannot be erased.
+func (l *Live) writeFlow(b *strings.Builder, flow *volleyv1.GetFlowResponse, now time.Time, width int) {
+	const mostRows, mostNotes = 12, 4
+	l.writeLine(b, []segment{{text: "  " + stepCountsText(flow)}}, width)
+	b.WriteString(FlowPicture{Flow: flow, Style: l.Style, Width: width, ASCII: l.ASCII, maxRows: mostRows}.table(now))
+	notes := eventHints(flow)
+	for _, s := range flow.GetSteps() { // the table may cut these
+		if s.GetWaitsUntil() > 0 || s.GetState() == stepRunning && s.GetReason() != "" {
+			notes = append(notes, wrap(render.Clean(s.GetName()+": "+s.GetReason()), width)...)
+		}
+	}
+	for _, note := range notes[:min(len(notes), mostNotes)] {
+		l.writeLine(b, []segment{{text: note, paint: l.Style.Yellow}}, width)
+	}
 }
 
 // UpdateBytes draws a transfer in place of a job.

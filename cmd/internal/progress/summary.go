@@ -71,20 +71,23 @@ func Elapsed(j *volleyv1.Job, now time.Time) time.Duration {
 	return time.Duration(max(0, j.StoppedAt-j.StartedAt)) * time.Millisecond
 }
 
+func titleLine(style render.Style, j *volleyv1.Job, now time.Time) string {
+	title := fmt.Sprintf("%s  job %s  %s", style.Bold(render.Clean(j.GetName())), j.GetId(), style.State(j.GetState()))
+	switch {
+	case j.GetStartedAt() == 0:
+		return title
+	case j.GetStoppedAt() > 0:
+		return title + " in " + render.Duration(Elapsed(j, now))
+	}
+	return title + ", started " + render.Duration(Elapsed(j, now)) + " ago"
+}
+
 // Summary writes the end of a run: counts, times, failures, ranking, and what
 // to type next.
 func Summary(w io.Writer, r Report) error {
 	j, c := r.Job, r.Job.GetCounts()
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s  job %s  %s", r.Style.Bold(render.Clean(j.Name)), j.Id, r.Style.State(j.State))
-	if d := Elapsed(j, time.Now()); j.StartedAt > 0 {
-		if j.StoppedAt > 0 {
-			fmt.Fprintf(&b, " in %s", render.Duration(d))
-		} else {
-			fmt.Fprintf(&b, ", started %s ago", render.Duration(d))
-		}
-	}
-	b.WriteByte('\n')
+	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n")
 	if j.GetDeferred() { // its counts are provisional
 		b.WriteString("  no tasks: they are made from what its dependencies leave\n")
 	}
@@ -486,6 +489,9 @@ func FailureText(exit *int32, reason, statusReason string) string {
 
 // Noun returns the word for a task of this job: point, shard, record, rank or task.
 func Noun(spec *volleyv1.JobSpec) string {
+	if spec.GetFlow() != nil {
+		return "step"
+	}
 	if spec.GetMultiNode() != nil && spec.GetSpace() == nil {
 		return "rank"
 	}

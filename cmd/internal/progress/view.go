@@ -15,6 +15,8 @@ import (
 // State is what a view shows.
 type State struct {
 	Job *volleyv1.Job
+	// Flow is set if the job is one.
+	Flow *volleyv1.GetFlowResponse
 	// Best is the best task so far, with its parameters. It may be nil.
 	Best *volleyv1.Child
 	// Curves are those of RunningCurves.
@@ -58,11 +60,25 @@ type Plain struct {
 
 	// nextImageLine is zero while the job waits for no image.
 	nextImageLine time.Time
+
+	// stepLines has the last line of each step of a flow, and shownHints the lines about its events.
+	stepLines  map[string]printedStep
+	shownHints map[string]bool
+}
+
+type printedStep struct {
+	line  string
+	state volleyv1.StepState
+	at    time.Time
 }
 
 // Update prints a line when a tenth of the job or ten seconds have passed
 // since the last one and there is something new to say.
 func (p *Plain) Update(s State, now time.Time) {
+	if s.Flow != nil && !s.Stopping {
+		p.printSteps(s.Flow, now)
+		return
+	}
 	work, total := workCounts(s.Job)
 	p.meter.Observe(now, work)
 	done, size := finished(work), max(total, 1)
@@ -97,6 +113,28 @@ func (p *Plain) Update(s State, now time.Time) {
 		return
 	}
 	p.printCounts(s, now, tenth, done)
+}
+
+// printSteps prints a line when the state of a step has changed. Its progress and its tries get one in rateWindow.
+func (p *Plain) printSteps(flow *volleyv1.GetFlowResponse, now time.Time) {
+	if p.stepLines == nil {
+		p.stepLines, p.shownHints = map[string]printedStep{}, map[string]bool{}
+	}
+	for _, s := range flow.GetSteps() {
+		line, last := stepLine(s, now), p.stepLines[s.GetName()]
+		isRetry := s.GetTries() > 1 && (s.GetState() == stepWaiting || s.GetState() == stepRunning)
+		if line == "" || line == last.line || (s.GetState() == last.state || isRetry) && now.Sub(last.at) < rateWindow {
+			continue
+		}
+		p.stepLines[s.GetName()] = printedStep{line, s.GetState(), now}
+		fmt.Fprintf(p.W, "job %s: step %s\n", flow.GetJob().GetId(), line)
+	}
+	for _, hint := range eventHints(flow) {
+		if !p.shownHints[hint] {
+			fmt.Fprintf(p.W, "job %s: step %s\n", flow.GetJob().GetId(), hint)
+		}
+		p.shownHints[hint] = true
+	}
 }
 
 // printRanks prints a line when something of a multi-node job has changed, at most

@@ -43,6 +43,8 @@ type Follower struct {
 	// from that page on that have.
 	pageToken string
 	started   map[uint64]bool
+	// steps print the steps of a flow, by job id and try. One that has printed all is nil.
+	steps map[string]*Follower
 
 	mu sync.Mutex // guards the fields below, and is held while printing
 	// reading holds the tasks that may have more output.
@@ -68,7 +70,7 @@ type taskReader struct {
 func NewFollower(out, errs io.Writer, sameTerminal bool, prefix func(j *volleyv1.Job, index uint64) string, onWriteError func()) *Follower {
 	return &Follower{
 		out: out, errs: errs, sameTerminal: sameTerminal, prefix: prefix, onWriteError: onWriteError,
-		started: map[uint64]bool{}, reading: map[uint64]*taskReader{},
+		started: map[uint64]bool{}, reading: map[uint64]*taskReader{}, steps: map[string]*Follower{},
 	}
 }
 
@@ -104,6 +106,10 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 		return // the caller, who watches the job, reports it
 	}
 	job := details[0].Job
+	if job.GetFlow() {
+		o.followSteps(ctx, c, id, over)
+		return
+	}
 	for index, t := range maps.Clone(o.reading) {
 		readers.Go(func() error { o.read(ctx, c, index, t); return nil })
 	}
@@ -128,6 +134,39 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 			readers.Go(func() error { o.read(ctx, c, t.Index, r); return nil })
 		}
 		pause = max(pollInterval, time.Since(began))
+	}
+}
+
+// followSteps prints each step of a flow with a Follower of its own.
+func (o *Follower) followSteps(ctx context.Context, c *client.Client, id string, over <-chan struct{}) {
+	stops := map[string]func(ended bool){}
+	for last := false; !last; {
+		select {
+		case <-ctx.Done():
+			last = true
+		case <-over:
+			last = true
+		case <-time.After(pollInterval):
+		}
+		flow, _ := c.Flow(ctx, id) // the caller, who watches the job, reports an error
+		for _, step := range flow.GetSteps() {
+			job := step.GetJob()
+			key := fmt.Sprint(job.GetId(), "/", step.GetTries())
+			if _, seen := o.steps[key]; !seen && job != nil {
+				o.steps[key] = NewFollower(o.out, o.errs, o.sameTerminal, o.prefix, o.onWriteError)
+			}
+			if o.steps[key] != nil && stops[key] == nil {
+				stops[key] = o.steps[key].Start(ctx, c, job.GetId())
+			}
+			if o.steps[key] != nil && client.Terminal(job.GetState()) {
+				stops[key](true)
+				o.steps[key] = nil
+				delete(stops, key)
+			}
+		}
+	}
+	for _, stop := range stops {
+		stop(false)
 	}
 }
 

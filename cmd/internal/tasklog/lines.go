@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"io"
 	"strconv"
+	"strings"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -32,6 +34,11 @@ type Lines struct {
 
 // Prefix is the prefix of a task's output lines.
 func Prefix(style render.Style, j *volleyv1.Job, index uint64) string {
+	if j.GetFlowId() != "" {
+		ref := client.ChildRef(j, index)
+		ref.ID = render.Clean(j.GetName()[strings.LastIndexByte(j.GetName(), '.')+1:])
+		return style.Dim(ref.String() + "| ")
+	}
 	if j.GetMultiNode() {
 		return style.Dim(RankPrefix(index))
 	}

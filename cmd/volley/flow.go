@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func registerStepFlags(cmd *cobra.Command, choice *client.StepChoice) {
+	f := cmd.Flags()
+	f.StringSliceVar(&choice.From, "from", nil, "in a flow, run these `steps` again, and all that follow them")
+	f.StringSliceVar(&choice.Only, "only", nil, "in a flow, run only these `steps`")
+	f.StringSliceVar(&choice.Skip, "skip", nil, "in a flow, go on as if these `steps` had succeeded")
+}
+
+func newFlowPicture(a *app, w io.Writer, flow *volleyv1.GetFlowResponse) progress.FlowPicture {
+	return progress.FlowPicture{Flow: flow, Style: a.style(w), Width: a.width(w), ASCII: a.ascii()}
+}
+
+// printFlow draws a flow, and quotes the first few steps that fail it.
+func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string) (*volleyv1.GetFlowResponse, error) {
+	const mostQuoted = 5
+	flow, err := s.Flow(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	parts, failed := []string{newFlowPicture(a, w, flow).Summary(time.Now())}, failedSteps(flow)
+	for _, step := range failed[:min(len(failed), mostQuoted)] {
+		parts = append(parts, quoteFailedStep(ctx, a, s, a.style(w), step))
+	}
+	_, err = io.WriteString(w, strings.Join(parts, "\n"))
+	return flow, err
+}
+
+// failedSteps returns those that have run and that fail the flow.
+func failedSteps(flow *volleyv1.GetFlowResponse) []*volleyv1.StepStatus {
+	return slices.DeleteFunc(slices.Clone(flow.GetSteps()), func(s *volleyv1.StepStatus) bool {
+		return s.GetState() != volleyv1.StepState_STEP_STATE_FAILED || s.GetTolerated() || s.GetJob().GetStartedAt() == 0 && s.GetJob().GetFinishedAttempts() == 0
+	})
+}
+
+// quoteFailedStep gives the last lines of a failed task, and a hint. It leaves out what cannot be read at once.
+func quoteFailedStep(ctx context.Context, a *app, s *session, style render.Style, step *volleyv1.StepStatus) string {
+	const tailBytes, patience = 4 << 10, 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	job, kind := step.GetJob(), render.Clean(step.GetReason())
+	ref := client.Ref{ID: job.GetId()}
+	detail, _ := s.Job(ctx, ref)
+	explanation, _ := s.Explain(ctx, ref)
+	failures := explanation.GetFailures()
+	if len(failures) > 0 && len(failures[0].GetExamples()) > 0 {
+		ref, kind = client.ChildRef(job, failures[0].GetExamples()[0]), progress.FailureKind(failures[0])
+	}
+	var stdout, stderr strings.Builder
+	_ = writeLogs(s.logs(ctx, ref, &volleyv1.ReadLogsRequest{TailBytes: tailBytes}), &stdout, &stderr)
+	ref.ID = render.Clean(job.GetName())
+	text := progress.FailureNotice(style, ref, kind, []byte(strings.TrimRight(stdout.String(), "\n")+"\n"+stderr.String()))
+	if hint := failureHint(ctx, a.getenv, s, job, detail.GetSpec(), failures); hint != "" {
+		text += "  hint: " + render.Clean(hint) + "\n"
+	}
+	return text
+}
+
+// nextFlowCommands suggests what to type after a flow has ended. isContinued says that the same command continues it.
+func nextFlowCommands(flow *volleyv1.GetFlowResponse, isContinued bool) string {
+	id := flow.GetJob().GetId()
+	switch {
+	case flow.GetJob().GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+		return fmt.Sprintf("volley logs %s · volley results %[1]s", id)
+	case isContinued:
+		return fmt.Sprintf("volley logs %s --failed · the same command continues the flow", id)
+	}
+	return fmt.Sprintf("volley logs %s --failed · volley rerun %[1]s && volley wait %[1]s", id)
+}
+
+func showFlow(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
+	flow, err := printFlow(ctx, a, s, a.out, d.GetJob().GetId())
+	if err != nil {
+		return err
+	}
+	f, job := facts{style: a.outStyle()}, flow.GetJob()
+	f.add("day", "%s", render.Clean(strings.TrimSuffix(flow.GetDay()+" in "+d.GetSpec().GetFlow().GetCalendar().GetZone(), " in ")))
+	f.add("schedule", "%s", render.Clean(d.GetSpec().GetFiring().GetSchedule()))
+	f.add("events", "%s", render.Clean(strings.Join(flow.GetEvents(), ", ")))
+	f.add("commit", "%s", commitText(d.GetSpec().GetProvenance()))
+	f.add("created", "%s", render.Time(job.GetCreatedAt()))
+	f.add("user", "%s", render.Clean(job.GetUser()))
+	f.add("cancelled by", "%s", render.Clean(job.GetCancelledBy()))
+	addOwnershipFacts(&f, d)
+	for _, dep := range d.GetDependsOn() {
+		f.add("depends on", "%s", dependencyText(dep))
+	}
+	_, err = fmt.Fprintf(a.out, "\n%s", f.String())
+	warnNoWorker(a.err, s, job)
+	return err
+}
+
+// withSteps adds the day, the events and the steps of a flow to the object that describes its job.
+func withSteps(ctx context.Context, s *session, job *volleyv1.Job, object render.Object) (render.Object, error) {
+	if !job.GetFlow() {
+		return object, nil
+	}
+	flow, err := s.Flow(ctx, job.GetId())
+	if err != nil {
+		return nil, err
+	}
+	return append(object, slices.DeleteFunc(render.Message(flow), func(f render.Field) bool { return f.Name == "job" })...), nil
+}
+
+// flowPlanText is "6 steps: 2 done before in job 4".
+func flowPlanText(p *volleyv1.PlanJobResponse) string {
+	kept := 0
+	for _, step := range p.GetFlow().GetSteps() {
+		if step.GetKept() {
+			kept++
+		}
+	}
+	text := render.Plural(len(p.GetFlow().GetSteps()), "step")
+	if kept > 0 && !p.GetSameWork() {
+		text += fmt.Sprintf(": %d done before in job %s", kept, p.GetPreviousJobId())
+	}
+	return text
+}
+
+// printFlowLogs prints the output of one step after another, or follows all.
+func printFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOptions) error {
+	if o.follow {
+		return followFlowLogs(ctx, a, s, id, o)
+	}
+	flow, err := s.Flow(ctx, id)
+	for _, step := range flow.GetSteps() {
+		if step.GetJob() != nil {
+			err = errors.Join(err, printJobLogs(ctx, a, s, step.GetJob(), o))
+		}
+	}
+	return err
+}
+
+func followFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOptions) error {
+	if o != (logsOptions{follow: true}) {
+		return usagef("--follow of a whole flow takes no other flag: name a step")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	output := newOutputFollower(a, true, cancel)
+	return s.retryOnRejoin(ctx, sessionOptions{}, func() (err error) {
+		stop := output.Start(ctx, s.Client, id)
+		for _, watchErr := range s.Watch(ctx, id, time.Second) {
+			err = watchErr
+		}
+		stop(err == nil)
+		return err
+	})
+}
+
+// unfinishedFlows returns the flows that need a process, although no task may run: they wait for a time or an event.
+func unfinishedFlows(ctx context.Context, s *session) (ids []string) {
+	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{States: unfinishedStates}) {
+		if err == nil && j.GetFlow() {
+			ids = append(ids, j.GetId())
+		}
+	}
+	return ids
+}
