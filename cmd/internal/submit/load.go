@@ -3,6 +3,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -45,6 +46,8 @@ type Job struct {
 	submission client.Submission
 	// loadedAt is when Load began.
 	loadedAt time.Time
+	// runOnceNote says that the job's schedule is not created; empty for other jobs.
+	runOnceNote string
 }
 
 // Reuses reports whether results of earlier jobs count for this one.
@@ -92,7 +95,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := chooseSteps(j.Spec, o.Steps); err != nil {
+	if err := cmp.Or(chooseSteps(j.Spec, o.Steps), bindDay(j)); err != nil {
 		j.Close()
 		return nil, err
 	}

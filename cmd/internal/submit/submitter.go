@@ -64,6 +64,9 @@ func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
 // directory. A definition is not fitted, and a dry run stores nothing. Jobs are prepared in the order of their
 // submits. The warnings are valid even with an error.
 func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err error) {
+	if j.runOnceNote != "" {
+		warnings = append(warnings, j.runOnceNote)
+	}
 	if !j.options.Register {
 		for _, step := range []func(context.Context, *Job) ([]string, error){s.finishUnlessWaiting, s.fitToCluster} {
 			more, err := step(ctx, j)
