@@ -8,10 +8,12 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Refusals of a join token. Without the right secret the answer is always
@@ -185,7 +187,7 @@ func (a *Access) GossipKeys() (revision uint64, keys []*journalv1.GossipKey) {
 	return a.gossip.GetRevision(), a.gossip.GetKeys()
 }
 
-func (a *Access) apply(e *journalv1.Access, now int64, emit func(Effect)) error {
+func (a *Access) apply(e *journalv1.Access, now int64, emit func(Effect), submitters iter.Seq[*volleyv1.Submitter]) error {
 	switch op := e.GetOp().(type) {
 	case *journalv1.Access_TokenCreate:
 		return a.createToken(op.TokenCreate, now)
@@ -198,7 +200,7 @@ func (a *Access) apply(e *journalv1.Access, now int64, emit func(Effect)) error 
 	case *journalv1.Access_IdentityRevoke:
 		return a.revokeIdentity(op.IdentityRevoke, now, emit)
 	case *journalv1.Access_Purge:
-		a.purge(now)
+		a.purge(now, submitters)
 		return nil
 	case *journalv1.Access_GossipKeys:
 		return a.setGossipKeys(op.GossipKeys, emit)
@@ -361,7 +363,7 @@ func checkGossipKeys(op *journalv1.GossipKeysSet) error {
 	return nil
 }
 
-// CountEnded is how many tokens, identities and revocations a purge would remove.
+// CountEnded is how many tokens, identities and revocations a purge may remove.
 func (a *Access) CountEnded(now int64) int {
 	n := 0
 	for _, t := range a.tokens {
@@ -376,10 +378,19 @@ func (a *Access) CountEnded(now int64) int {
 	return n
 }
 
-func (a *Access) purge(now int64) {
+// purge keeps what is known of those whose jobs are yet to be submitted: else these would outlast a revocation.
+func (a *Access) purge(now int64, submitters iter.Seq[*volleyv1.Submitter]) {
+	names, serials := map[IdentityName]bool{}, map[string]bool{}
+	for by := range submitters {
+		name := IdentityName{by.GetRole(), by.GetUser()}
+		names[name], serials[by.GetSerial()] = true, true
+		if i := a.identities[name]; i != nil {
+			serials[i.Serial] = true
+		}
+	}
 	maps.DeleteFunc(a.tokens, func(_ string, t *Token) bool { return t.ended(now) })
-	maps.DeleteFunc(a.identities, func(_ IdentityName, i *Identity) bool { return i.ended(now) })
-	maps.DeleteFunc(a.revokedSerials, func(_ string, expired int64) bool { return expired < now })
+	maps.DeleteFunc(a.identities, func(n IdentityName, i *Identity) bool { return i.ended(now) && !names[n] })
+	maps.DeleteFunc(a.revokedSerials, func(serial string, expired int64) bool { return expired < now && !serials[serial] })
 }
 
 // ended reports whether the token can be forgotten.

@@ -302,7 +302,7 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_StoreRows:
 		return s.results.storeRows(op.StoreRows)
 	case *journalv1.Entry_Access:
-		if err := s.access.apply(op.Access, s.step.now, s.step.emit); err != nil {
+		if err := s.access.apply(op.Access, s.step.now, s.step.emit, s.storedSubmitters); err != nil {
 			return Result{}, err
 		}
 		s.aws.revokeKeysOf(op.Access.GetIdentityRevoke(), s.step.now, s.step.emit)
@@ -1083,4 +1083,18 @@ func (s *State) SpotRateFor(j *Job, pools SpotPools) (reclaimed uint64, rate *fl
 		sum.reclaimed += pools[key].reclaimed
 	}
 	return sum.reclaimed, sum.perHour()
+}
+
+// storedSubmitters iterates over the owners of schedules and flows, in no order.
+func (s *State) storedSubmitters(yield func(*volleyv1.Submitter) bool) {
+	for _, schedule := range s.schedules.byKey {
+		if !yield(schedule.GetSubmitter()) {
+			return
+		}
+	}
+	for _, j := range s.jobs.byID {
+		if f := j.Spec.GetFlow(); f != nil && !yield(f.GetSubmitter()) {
+			return
+		}
+	}
 }
