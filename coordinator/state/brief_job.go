@@ -64,7 +64,7 @@ func (b *BriefJob) DescribeTask(i uint64) *volleyv1.Child {
 	c, r := b.recordOf(i)
 	p := &volleyv1.Child{Index: i, State: b.taskState(i, &r, b), StatusReason: b.taskStatusReason(i, &r)}
 	p.Terminated = b.isTaskTerminated(i, p.GetStatusReason())
-	if c == nil || r.phase() == phaseNone {
+	if c == nil || r.phase() == phaseNone || b.IsFlow() {
 		return p
 	}
 	add := func(r *record) {

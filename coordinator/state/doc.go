@@ -110,6 +110,12 @@
 // an ordinary multi-node job, and shows its state and one of its ranks: see pointJobs. Point jobs are not
 // found by name, count under no quota of jobs, and are rerun and purged with their sweep.
 //
+// # Flows
+//
+// A flow is an array that is never granted either, with a task for each step. The leader evaluates conditions and times,
+// and submits each step as an ordinary job; the state lets it start once in a run. A try that has failed is a rerun of
+// that job. The job of a step is purged with the last flow that has started or kept it. See flowJobs.
+//
 // # Queued leases
 //
 // A job with one task may be granted to a worker that has no room, behind a job of its class, and an

@@ -296,6 +296,15 @@ func (er *eventRecorder) pointTaskChanged(sweep *Job, i uint64, attempt uint32, 
 	}
 }
 
+// stepTaskChanged records that the task of a step has gone from the first of some states through the others.
+func (er *eventRecorder) stepTaskChanged(j *Job, i uint64, states []volleyv1.JobState, reason string) {
+	for n, to := range states[1:] {
+		if e := er.appendEvent(j, sharding.Run{First: i, Count: 1}, states[n], to, 0); to >= stateSucceeded {
+			e.Reason = reason
+		}
+	}
+}
+
 // recordJobState records the state of an array or a multi-node job if it has changed. It is called when a
 // job ends, so that this comes before what follows from it, and at the end of every entry.
 func (er *eventRecorder) recordJobState(j *Job) {

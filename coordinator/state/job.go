@@ -103,7 +103,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 	if j.whyEmpty() != "" {
 		j.Size = 0
 	}
-	j.points = newSweepPoints(spec)
+	j.points, j.flow = newSweepPoints(spec), newFlowRun(op.GetFlowRun())
 	if m := spec.GetMultiNode(); sharding.TasksAreRanks(spec) {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
 	}
@@ -166,6 +166,9 @@ func (j *Job) allSucceeded() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
+	if j.IsFlow() {
+		return j.terminal && firstFailure(j) < 0
+	}
 	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows() && !hasTooManyFailedRecords(j, j.taskSucceeded) && j.companionError == ""
 }
 
@@ -184,6 +187,9 @@ func (j *Job) Counts() *volleyv1.Counts {
 func (j *Job) queueCounts() QueueCounts {
 	if j.IsPointJob() {
 		return QueueCounts{} // its task counts
+	}
+	if j.IsFlow() {
+		return QueueCounts{Jobs: 1} // the tasks of its steps count
 	}
 	if j.Queued() {
 		return QueueCounts{Jobs: 1, Runnable: 1}
@@ -838,6 +844,20 @@ func (j *Job) retryPolicy() retryPolicy {
 // MultiNode of a multi-node job; nil for others.
 func (j *Job) MultiNode() *MultiNode { return j.multiNode }
 
+// IsFlow reports whether the job's tasks are the steps of a flow.
+func (j *Job) IsFlow() bool { return j.flow != nil }
+
+// FlowRun says how far a flow has got; nil for other jobs. It may be kept. Its steps must not be written to.
+func (j *Job) FlowRun() *journalv1.FlowRun { return j.flow.snapshot() }
+
+// delegatedTasks returns the tasks of a flow or a sweep that other jobs run.
+func (j *Job) delegatedTasks() *sharding.Set {
+	if j.IsFlow() {
+		return j.flow.running
+	}
+	return j.points.grantedTasks()
+}
+
 // IsPointJob reports whether the job runs a task of a sweep of multi-node jobs.
 func (j *Job) IsPointJob() bool { return j.Spec.GetSweepPoint() != nil }
 
@@ -1031,6 +1051,10 @@ func (j *Job) Proto() *volleyv1.Job {
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
 	}
+	p.Flow = j.IsFlow()
+	if of := j.Spec.GetStepOf(); of != nil {
+		p.FlowId = strconv.FormatUint(of.GetJob(), 10)
+	}
 	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
 	p.CompanionError = j.companionError
@@ -1058,6 +1082,8 @@ func (j *Job) statusReason() string {
 		return j.whyEmpty()
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency
+	case j.IsFlow():
+		return flowReason(j)
 	case j.Array && j.failed > 0:
 		return reasonTask
 	case j.failed == 0 && j.records.allFailed():
@@ -1163,7 +1189,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 	if at := j.Spec.GetSweepPoint(); at != nil { // see restorePointSpec
 		m.Spec = &volleyv1.JobSpec{SweepPoint: &volleyv1.SweepPoint{Job: at.GetJob(), Index: at.GetIndex()}}
 	}
-	m.ReusedPoints = j.points.snapshot()
+	m.ReusedPoints, m.FlowRun = j.points.snapshot(), j.flow.snapshot()
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
 	}

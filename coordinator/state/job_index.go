@@ -27,13 +27,15 @@ type JobIndex struct {
 	companions, waitingCompanions sharding.Set
 	// reusedRuns counts, by job, the origins of other jobs that name it.
 	reusedRuns map[uint64]int
+	// showingFlows counts, by the job of a step, the flows that have started or kept it.
+	showingFlows map[uint64]int
 }
 
 // QueueCounts counts the jobs of a queue that have not ended, and their tasks by state.
 type QueueCounts struct{ Jobs, Pending, Runnable, Starting, Running uint64 }
 
 func newJobIndex() *JobIndex {
-	return &JobIndex{byUser: map[string]*sharding.Set{}, queues: map[string]*QueueCounts{}, reusedRuns: map[uint64]int{}}
+	return &JobIndex{byUser: map[string]*sharding.Set{}, queues: map[string]*QueueCounts{}, reusedRuns: map[uint64]int{}, showingFlows: map[uint64]int{}}
 }
 
 // All jobs. Their numbers are in the order of Job.Created.
@@ -93,6 +95,7 @@ func (x *JobIndex) add(j *Job) {
 		x.dependingOnTasks.Add(j.ID)
 	}
 	x.countOrigins(j, 1)
+	x.countStepJobs(j.flow.stepJobs(), 1)
 }
 
 // remove forgets a job that has ended.
@@ -104,12 +107,20 @@ func (x *JobIndex) remove(j *Job) {
 		delete(x.byUser, j.User)
 	}
 	x.countOrigins(j, -1)
+	x.countStepJobs(j.flow.stepJobs(), -1)
 }
 
-func (x *JobIndex) countOrigins(j *Job, n int) {
-	for _, id := range j.originJobs() {
-		if x.reusedRuns[id] += n; x.reusedRuns[id] == 0 {
-			delete(x.reusedRuns, id)
+// IsShownByFlow reports whether a job is a step of a flow that was not purged.
+func (x *JobIndex) IsShownByFlow(job uint64) bool { return x.showingFlows[job] > 0 }
+
+func (x *JobIndex) countOrigins(j *Job, n int) { countReferences(x.reusedRuns, j.originJobs(), n) }
+
+func (x *JobIndex) countStepJobs(jobs []uint64, n int) { countReferences(x.showingFlows, jobs, n) }
+
+func countReferences(counts map[uint64]int, jobs []uint64, n int) {
+	for _, id := range jobs {
+		if counts[id] += n; counts[id] == 0 {
+			delete(counts, id)
 		}
 	}
 }
@@ -189,7 +200,7 @@ func (x *JobIndex) check(jobs map[uint64]*Job) error {
 		sameSets = sameSets && x.byState[s].Equal(&want.byState[s])
 	}
 	switch {
-	case !sameSets || !maps.Equal(x.reusedRuns, want.reusedRuns):
+	case !sameSets || !maps.Equal(x.reusedRuns, want.reusedRuns) || !maps.Equal(x.showingFlows, want.showingFlows):
 		return errors.New("the index of jobs differs from the jobs")
 	case !maps.Equal(x.Queues(), want.Queues()):
 		return fmt.Errorf("queues are counted as %v, should be %v", x.Queues(), want.Queues())

@@ -22,8 +22,8 @@ type jobLifecycle struct {
 	// classes has the jobs with tasks that may be granted now.
 	classes classList
 	granted grantedJobs
-	// changedSweepJobs has the sweeps of multi-node jobs and the point jobs for pointJobs.finishEntry.
-	changedSweepJobs sharding.Set
+	// changedParts has flows, sweeps of multi-node jobs, and the jobs of their tasks, for State.finishParts.
+	changedParts sharding.Set
 
 	step      *applyContext
 	limits    *Limits
@@ -52,8 +52,8 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		over = j.multiNode.Done()
 	}
 	lc.updateLists(j)
-	if j.points != nil || j.IsPointJob() {
-		lc.changedSweepJobs.Add(j.ID)
+	if j.points != nil || j.IsPointJob() || j.IsFlow() || j.Spec.GetStepOf() != nil {
+		lc.changedParts.Add(j.ID)
 	}
 	if !j.terminal && needsTableWriter(j) {
 		lc.startCompanion(j, tableCompanion)
@@ -305,6 +305,14 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 	return Result{}, nil
 }
 
+// cancelDelegate passes a cancel on to the job that runs task i of a flow or a sweep.
+func (lc *jobLifecycle) cancelDelegate(j *Job, i uint64, delegate *Job) {
+	if terminate := j.terminate || j.stopping.Contains(i); !delegate.isStopRepeated(nil, terminate) {
+		// The whole of a job that exists is never refused.
+		_, _ = lc.cancel(&journalv1.Cancel{Job: delegate.ID, Reason: j.stopReasonOf(i), Terminate: terminate, KeepReasons: true})
+	}
+}
+
 // markTerminated adds one task, or all if index is nil, to cancelReasons.terminated, unless they have ended.
 func (lc *jobLifecycle) markTerminated(j *Job, index *uint64) {
 	switch {
@@ -312,7 +320,7 @@ func (lc *jobLifecycle) markTerminated(j *Job, index *uint64) {
 	case index == nil:
 		terminated := j.writableCancelReasons().terminated
 		terminated.Union(lc.leases.unstarted(j))
-		terminated.Union(j.points.grantedTasks())
+		terminated.Union(j.delegatedTasks())
 		for id := range j.leases.all() {
 			terminated.Union(lc.leases.byID[id].remaining)
 		}
@@ -331,7 +339,7 @@ func (lc *jobLifecycle) cancelTask(j *Job, i uint64, terminate bool, ownReason s
 			j.writableCancelReasons().own[i] = ownReason
 		}
 	}
-	if j.points.grantedTasks().Contains(i) { // see pointJobs.stopCancelled
+	if j.delegatedTasks().Contains(i) { // see cancelDelegate
 		keepReason()
 		j.killing.Add(i)
 		if terminate {
@@ -494,6 +502,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if j.IsPointJob() {
 		return Result{}, errPointJob(j)
 	}
+	if j.IsFlow() || j.Spec.GetStepOf() != nil {
+		return Result{}, fmt.Errorf("%w: job %d, %s, is part of a flow: use `volley rerun FLOW`, with --from STEP or --only STEP to choose", ErrConflict, j.ID, j.Name())
+	}
 	if !j.terminal {
 		return Result{}, fmt.Errorf("%w: job %d has not ended yet: wait for it or terminate it first", ErrConflict, j.ID)
 	}
@@ -503,23 +514,25 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
 	}
-	if op.GetFailedOnly() && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
-		return Result{}, fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
-	}
-	if err := lc.pools.checkAccepts(j.Spec); err != nil {
+	if err := lc.checkRestart(j, op.GetFailedOnly()); err != nil {
 		return Result{}, err
-	}
-	if err := lc.quotas.checkJobs(j.User, j.Spec); err != nil {
-		return Result{}, err
-	}
-	if i := slices.Index(lc.ended, j.ID); i >= 0 {
-		lc.ended = slices.Delete(lc.ended, i, i+1)
 	}
 	return Result{Count: lc.restart(lc.jobs.writable(j.ID), op.GetFailedOnly())}, nil
 }
 
+// checkRestart says why a job that has ended cannot run again now.
+func (lc *jobLifecycle) checkRestart(j *Job, failedOnly bool) error {
+	if failedOnly && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
+		return fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
+	}
+	return cmp.Or(lc.pools.checkAccepts(j.Spec), lc.quotas.checkJobs(j.User, j.Spec))
+}
+
 // restart does a rerun that is allowed, and counts its tasks.
 func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
+	if !j.IsPointJob() {
+		lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return id == j.ID })
+	}
 	before := lc.step.events.beginComparison(j)
 	if j.multiNode != nil {
 		count = j.Size
@@ -601,7 +614,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 		}
 	}
 	purged := 0
-	var companions []uint64
+	var companions, steps []uint64
 	var free []uint64 // jobs whose output may not be needed any more
 	for _, id := range op.GetJobs() {
 		j := lc.jobs.byID[id]
@@ -617,11 +630,14 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 			lc.jobs.remove(lc.jobs.byID[id])
 			lc.step.emit(ForgetEffect{Job: id})
 		}
-		companions = append(companions, j.companions...)
+		companions, steps = append(companions, j.companions...), append(steps, j.flow.stepJobs()...)
 		purged++
 	}
 	lc.dropPurged(purged)
 	lc.purgeCompanions(companions)
+	if steps = slices.DeleteFunc(steps, func(id uint64) bool { return !lc.jobs.purgeable(id) }); len(steps) > 0 {
+		_ = lc.purge(&journalv1.Purge{Jobs: steps, Delete: op.GetDelete()}) // those that a later run has kept stay
+	}
 	for _, id := range lc.jobs.unneeded(free) {
 		lc.step.emit(ForgetEffect{Job: id, Delete: true})
 	}
@@ -693,7 +709,7 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 // dependency on a whole job is satisfied, and after a rerun. Tasks that are leased or have ended
 // stay as they are.
 func (lc *jobLifecycle) releaseReady(j *Job) {
-	if j.cancel || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
+	if j.cancel || j.IsFlow() || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
 		return
 	}
 	if j.IsDeferred() {
@@ -890,7 +906,7 @@ func (lc *jobLifecycle) restore(m *journalv1.SnapshotJob) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := lc.multiNode.restore(j, m.GetGang()); err != nil {
+	if err := cmp.Or(lc.multiNode.restore(j, m.GetGang()), restoreFlowRun(j, m.GetFlowRun())); err != nil {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
 	}
 	lc.jobs.add(j)
@@ -976,14 +992,14 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return err
 		}
 	}
-	for i := range j.points.grantedTasks().All() {
+	for i := range j.delegatedTasks().All() {
 		_, r := j.recordOf(i)
 		leased, slots, running = leased+1, slots+1, running+uint64(b2i(r.phase() == phaseRunning))
 	}
 	for _, n := range []struct {
 		name string
 		set  *sharding.Set
-	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}, {"granted points", j.points.grantedTasks()}} {
+	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}, {"delegated", j.delegatedTasks()}} {
 		if err := disjoint(n.name, n.set); err != nil {
 			return err
 		}

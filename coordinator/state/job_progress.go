@@ -33,8 +33,9 @@ type jobProgress struct {
 	// changedTags replaces the tags of the spec; nil: they were never changed. The list is never written to.
 	changedTags *[]*volleyv1.Tag
 
-	// points is set for a sweep of multi-node jobs.
+	// points is set for a sweep of multi-node jobs, and flow for a flow.
 	points *sweepPoints
+	flow   *flowRun
 
 	leases idList
 	// fence: no tasks are added to leases with a smaller number, see loseTasks.
@@ -68,7 +69,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
-	return p.points == nil && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
+	return p.points == nil && p.flow == nil && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.otherReasons == nil && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0
@@ -82,7 +83,7 @@ func (p *jobProgress) clone() *jobProgress {
 		n.reclaimed = p.reclaimed.Clone()
 	}
 	n.leases, n.otherReasons = p.leases.clone(), p.otherReasons.clone()
-	n.points = p.points.clone()
+	n.points, n.flow = p.points.clone(), p.flow.clone()
 	n.reasons = slices.Clone(p.reasons)
 	// reasonIdx is not part of a snapshot and may be shared.
 	n.chunks = maps.Clone(p.chunks)

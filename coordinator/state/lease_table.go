@@ -108,7 +108,7 @@ func (t *leaseTable) isLeased(j *Job, i uint64) bool {
 			return true
 		}
 	}
-	return j.points.grantedTasks().Contains(i)
+	return j.delegatedTasks().Contains(i)
 }
 
 // unstarted returns the tasks that are neither leased nor ended.
@@ -120,7 +120,7 @@ func (t *leaseTable) unstarted(j *Job) *sharding.Set {
 	for id := range j.leases.all() {
 		rest.Subtract(t.byID[id].remaining)
 	}
-	rest.Subtract(j.points.grantedTasks())
+	rest.Subtract(j.delegatedTasks())
 	return rest
 }
 

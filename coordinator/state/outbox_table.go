@@ -158,6 +158,9 @@ func (t *OutboxTable) distributeEvent(e *Event, j *Job) {
 func (t *OutboxTable) enqueueSteps(b *Outbox, e Event, flow *Job) {
 	occurrenceType, all := "step."+changeOf(&e), e.Tasks
 	for i := all.First; i < all.End(); i++ {
+		if run := flow.flow.Steps[i]; run.GetKept() || run.GetState() == stepSkipped {
+			continue
+		}
 		step := flow.Spec.GetFlow().GetSteps()[i]
 		if b.FindAsk(step.GetSpec().GetNotify(), occurrenceType, false) != nil || b.FindAsk(flow.Spec.GetNotify(), occurrenceType, true) != nil {
 			e.Tasks.First, e.Tasks.Count = i, 1

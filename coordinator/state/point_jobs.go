@@ -18,18 +18,13 @@ type pointJobs struct {
 	lifecycle *jobLifecycle
 }
 
-// finishEntry passes changes of point jobs on to their sweeps and the reverse, until there are none left.
-func (pj *pointJobs) finishEntry() {
-	changed := &pj.lifecycle.changedSweepJobs
-	for !changed.Empty() {
-		id, _ := changed.Max() // point jobs are newer than their sweep, which must know their states
-		changed.Remove(id)
-		if j := pj.jobs.writable(id); j.IsPointJob() {
-			pj.updateTask(j)
-		} else {
-			pj.stopCancelled(j)
-			pj.startReady(j)
-		}
+// finishChange passes the change of a point job on to its sweep, or the reverse.
+func (pj *pointJobs) finishChange(j *Job) {
+	if j.IsPointJob() {
+		pj.updateTask(j)
+	} else if j.points != nil {
+		pj.stopCancelled(j)
+		pj.startReady(j)
 	}
 }
 
@@ -76,6 +71,7 @@ func pointSpec(sweep *Job, i uint64) *volleyv1.JobSpec {
 	spec.SweepPoint = &volleyv1.SweepPoint{Job: sweep.ID, Index: i, Sweep: spec.GetSpace().GetSweep()}
 	spec.Space, spec.Concurrency, spec.DependsOn = nil, 0, nil // these and the next are about the sweep as a whole
 	spec.MaxFailures, spec.Results, spec.Deferred = nil, nil, nil
+	spec.StepOf = nil
 	return spec
 }
 
@@ -89,11 +85,7 @@ func (pj *pointJobs) stopCancelled(sweep *Job) {
 		tasks.Subtract(wanted)
 	}
 	for i := range tasks.All() {
-		point, terminate := pj.jobs.byID[sweep.points.jobs[i]], sweep.terminate || sweep.stopping.Contains(i)
-		if !point.isStopRepeated(nil, terminate) {
-			// The whole of a job that exists is never refused.
-			_, _ = pj.lifecycle.cancel(&journalv1.Cancel{Job: point.ID, Reason: sweep.stopReasonOf(i), Terminate: terminate, KeepReasons: true})
-		}
+		pj.lifecycle.cancelDelegate(sweep, i, pj.jobs.byID[sweep.points.jobs[i]])
 	}
 }
 
@@ -116,8 +108,8 @@ func (pj *pointJobs) updateTask(point *Job) {
 	if to == stateRunnable && point.multiNode.Attempt == 0 {
 		return
 	}
-	countPointTask(sweep, i, from, -1)
-	countPointTask(sweep, i, to, 1)
+	countDelegatedTask(sweep, i, from, -1)
+	countDelegatedTask(sweep, i, to, 1)
 	shown := copyShownRank(sweep, i, point)
 	hasRun := from != stateRunnable && uint32(shown.attempt) == point.multiNode.Attempt
 	if hasRun && point.leases.Len() == 0 {
@@ -161,16 +153,16 @@ func taskStateOfPoint(point *Job) volleyv1.JobState {
 	}
 }
 
-// countPointTask puts task i into the set and the counters of a state that is not final or, with n = -1, takes it out.
-func countPointTask(sweep *Job, i uint64, state volleyv1.JobState, n int) {
-	set := sweep.ready
+// countDelegatedTask puts task i into the set and the counters of a state that is not final or, with n = -1, takes it out.
+func countDelegatedTask(j *Job, i uint64, state volleyv1.JobState, n int) {
+	set := j.ready
 	switch state {
 	case stateRunnable:
 	case stateStarting, stateRunning:
-		set = sweep.points.granted
-		sweep.leased += uint64(n)
-		sweep.slots += uint64(n)
-		sweep.running += uint64(n * b2i(state == stateRunning))
+		set = j.delegatedTasks()
+		j.leased += uint64(n)
+		j.slots += uint64(n)
+		j.running += uint64(n * b2i(state == stateRunning))
 	default:
 		return
 	}
@@ -233,9 +225,9 @@ func restorePointSpec(jobs *jobTable, m *journalv1.SnapshotJob) error {
 	sweep.points.live.Add(at.GetIndex())
 	switch _, r := sweep.recordOf(at.GetIndex()); {
 	case r.phase() == phaseRunning:
-		countPointTask(sweep, at.GetIndex(), stateRunning, 1)
+		countDelegatedTask(sweep, at.GetIndex(), stateRunning, 1)
 	case MultiNodePhase(m.GetGang().GetPhase()) != MultiNodeWaiting:
-		countPointTask(sweep, at.GetIndex(), stateStarting, 1)
+		countDelegatedTask(sweep, at.GetIndex(), stateStarting, 1)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (t *QuotaTable) add(j *Job, amounts quotaAmounts, n int64) {
 
 // countJob adds n to the number of jobs that have not ended, of which the job is one.
 func (t *QuotaTable) countJob(j *Job, n int) {
-	if !j.IsPointJob() && !j.IsCompanion() {
+	if !j.IsPointJob() && !j.IsCompanion() && !j.IsFlow() { // flows that filled the quota could start no step
 		t.add(j, quotaAmounts{QuotaJobs: 1}, int64(n))
 	}
 }

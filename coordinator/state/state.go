@@ -84,6 +84,7 @@ type State struct {
 	results   resultRecorder
 	nodes     nodeLifecycle
 	points    pointJobs
+	flows     flowJobs
 
 	preemptions Preemptions
 	schedules   ScheduleTable
@@ -110,6 +111,7 @@ func New() *State {
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	s.points = pointJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
+	s.flows = flowJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.quotas.nodeSizes = nodeSizeCache{workers: &s.workers, queues: s.queues}
 	s.outboxes = OutboxTable{step: &s.step, jobs: &s.jobs, workers: &s.workers}
 	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
@@ -141,7 +143,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	s.step.now = max(s.step.now, e.GetTimeMs())
 	s.step.events.beginEntry(s.step.now)
 	r, err := s.apply(e)
-	s.points.finishEntry()
+	s.finishParts()
 	for _, j := range s.jobs.changing {
 		s.step.events.recordJobState(j)
 	}
@@ -165,6 +167,18 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 		s.step.emit(SharingEffect{})
 	}
 	return r, s.step.effects, nil
+}
+
+// finishParts passes changes between flows or sweeps and the jobs of their tasks, until there are none left.
+func (s *State) finishParts() {
+	changed := &s.lifecycle.changedParts
+	for !changed.Empty() {
+		id, _ := changed.Max() // a part is newer than its whole, which must know its state
+		changed.Remove(id)
+		j := s.jobs.writable(id)
+		s.points.finishChange(j)
+		s.flows.finishChange(j)
+	}
 }
 
 // Replay applies an entry of a batch that has the given stamp, as the leader that wrote it did.
@@ -206,7 +220,12 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.lifecycle.submit(op.Submit)
 	case *journalv1.Entry_Cancel:
 		return s.lifecycle.cancel(op.Cancel)
+	case *journalv1.Entry_FlowChange:
+		return s.flows.change(op.FlowChange)
 	case *journalv1.Entry_Rerun:
+		if op.Rerun.GetFlowRun() != nil {
+			return s.flows.rerun(op.Rerun)
+		}
 		return s.lifecycle.rerun(op.Rerun)
 	case *journalv1.Entry_WorkerHello:
 		return s.nodes.hello(op.WorkerHello.GetHello())
@@ -626,7 +645,7 @@ func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
-		s.definitions.check, s.schedules.check, s.points.check,
+		s.definitions.check, s.schedules.check, s.points.check, s.flows.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.pools.check(s.leases.byID) },
@@ -761,7 +780,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	if rank, ok := s.PointRank(j, i); ok {
 		p.PointJob, p.PointRank = strconv.FormatUint(rank.Job, 10), rank.Index
 	}
-	if c == nil || r.phase() == phaseNone {
+	if c == nil || r.phase() == phaseNone || j.IsFlow() {
 		return p
 	}
 	k := i & (chunkLen - 1)

@@ -64,6 +64,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 	if err := checkMultiNodeSubmit(jobs, op); err != nil {
 		return err
 	}
+	if err := checkFlowSubmit(jobs, op); err != nil {
+		return err
+	}
 	if err := checkRecordsSubmit(op); err != nil {
 		return err
 	}
@@ -181,7 +184,7 @@ func reuseResults(jobs *jobTable, j *Job, r *journalv1.Reuse, origins bool) {
 // ranks of another, or none.
 func mayReuse(j, from *Job, r *journalv1.Reuse) bool {
 	if j.multiNode == nil && from.multiNode == nil {
-		return (j.points == nil) == (from.points == nil)
+		return (j.points == nil) == (from.points == nil) && !from.IsFlow()
 	}
 	return j.multiNode != nil && from.multiNode != nil && from.allSucceeded() && j.Size == from.Size &&
 		r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size
