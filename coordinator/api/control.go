@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -62,10 +63,19 @@ func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequ
 		return nil, err
 	}
 	var refused error
+	var flow *flows.View
 	if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, req.GetJobId(), func(st *state.State, j *state.Job) {
 		op.Job, refused = j.ID, who.CheckMayRerun(st, j)
+		if j.IsFlow() {
+			flow = flows.NewView(st, j)
+		} else if len(req.GetFrom())+len(req.GetOnly())+len(req.GetSkip()) > 0 {
+			refused = request.Invalid("--from, --only and --skip choose steps, and job %d is not a flow", j.ID)
+		}
 	}); err != nil {
 		return nil, err
+	}
+	if refused == nil && flow != nil {
+		op.FlowRun, refused = flow.PlanRerun(req)
 	}
 	if refused != nil {
 		return nil, refused
@@ -93,6 +103,8 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 			switch {
 			case j.IsPointJob():
 				refused = status.Errorf(codes.FailedPrecondition, "job %d runs task %s, and is deleted with that sweep", j.ID, j.SweepTask())
+			case st.JobIndex().IsShownByFlow(j.ID):
+				refused = status.Errorf(codes.FailedPrecondition, "job %d is the step %s, and is deleted with its flow", j.ID, j.Name())
 			case j.IsCompanion():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s is a %s, and is deleted with that", j.IDString(), j.Name())
 			case !j.Terminal():

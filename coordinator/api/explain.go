@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/starttime"
@@ -52,6 +53,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
+			out = cmp.Or(flows.Explain(st, j, task, request.RightsOf(ctx).AccessTo(st, j) != request.SeeJob), out)
 			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
 			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
 			if req.GetBrief() {

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/grower"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
@@ -213,6 +214,8 @@ func New(c Config) *Server {
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
+	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs}
+	s.drivers = append(s.drivers, flows.NewDriver(s.jobs.flows))
 	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
@@ -230,6 +233,7 @@ func New(c Config) *Server {
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterJobServiceServer(r, &s.jobs)
 	volleyv1.RegisterSubmitServiceServer(r, &s.jobs)
+	volleyv1.RegisterFlowServiceServer(r, &flowService{engine: s.jobs.flows.Engine})
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterOutputServiceServer(r, s.outputs)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/notify"
@@ -39,6 +40,7 @@ type submitter struct {
 	outputs *jobresults.OutputStore
 	secrets *secret.Keeper // may be nil
 	aws     *awsJobCompleter
+	flows   flows.Config
 }
 
 const (
@@ -226,7 +228,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.Size(), Array: spec.GetSpace() != nil, User: who.User,
+		Spec: spec, Size: p.Size(), Array: spec.GetSpace() != nil || spec.GetFlow() != nil, User: who.User,
 		MultiNodeSweep: sharding.IsMultiNodeSweep(spec),
 		KeptDone:       req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
@@ -248,9 +250,12 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		d.Reuse, d.KeepDone = req.GetReuse(), req.GetKeepDone()
 		return op, s.encryptSecrets(spec)
 	}
-	if req.GetReuse() {
+	switch {
+	case spec.GetFlow() != nil:
+		op.FlowRun, _, err = flows.Plan(ctx, s.flows, req)
+	case req.GetReuse():
 		err = s.planner.AddReuse(ctx, op, p)
-	} else {
+	default:
 		err = planner.CompleteProvenance(ctx, s.engine, spec)
 	}
 	if err != nil {
@@ -486,6 +491,10 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	defer p.Close()
 	if err := request.RightsOf(ctx).ChooseGroup(req.GetSpec()); err != nil {
 		return nil, err
+	}
+	if req.GetSpec().GetFlow() != nil {
+		_, plan, err := flows.Plan(ctx, s.flows, &volleyv1.SubmitJobRequest{Spec: req.GetSpec(), Reuse: true, KeepDone: req.GetKeepDone()})
+		return plan, err
 	}
 	if req.GetSpec().GetDeferred() != nil {
 		depends, err := s.resolveDependencies(ctx, req.GetSpec())

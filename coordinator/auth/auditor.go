@@ -166,6 +166,8 @@ func auditObject(m any) string {
 		return "definition " + m.GetDefinition().GetName()
 	case *volleyv1.RegisterDefinitionResponse:
 		return fmt.Sprintf("revision %d", m.GetDefinition().GetRevision())
+	case *volleyv1.SendFlowEventRequest:
+		return "job " + truncate(m.GetJobId()) + " event=" + truncate(m.GetEvent())
 	case *volleyv1.PutScheduleRequest:
 		return "schedule " + truncate(m.GetSchedule().GetName())
 	case *volleyv1.PauseScheduleRequest:

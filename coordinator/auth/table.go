@@ -54,6 +54,9 @@ var accessRules = map[string]accessRule{
 	jobs + "ListResults":  {minRole: pki.Viewer},
 	jobs + "ExplainJob":   {minRole: pki.Viewer},
 
+	volleyv1.FlowService_GetFlow_FullMethodName:       {minRole: pki.Viewer},
+	volleyv1.FlowService_SendFlowEvent_FullMethodName: {minRole: pki.Submitter, writes: true},
+
 	volleyv1.HistoryService_ListHistories_FullMethodName: {minRole: pki.Viewer},
 
 	volleyv1.SubmitService_SubmitJobs_FullMethodName: {minRole: pki.Submitter, writes: true},

@@ -73,7 +73,7 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		return nil, request.Invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkResultTable, checkCommand, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
+		checkSize, checkResultTable, checkCommand, checkFlow, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
 		checkDefinitionFields, CheckAwsJob, checkProvenance,
 	} {
 		if err := check(spec); err != nil {
@@ -116,7 +116,7 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 		return request.Invalid("name %q: a name of only digits would be mistaken for a job id", spec.GetName())
 	case spec.GetQueue() != "" && !NameRE.MatchString(spec.GetQueue()):
 		return request.Invalid("queue %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", request.Clip(spec.GetQueue()))
-	case spec.GetMultiNode() == nil && (len(spec.GetCommand()) == 0) == (spec.GetRun() == ""):
+	case spec.GetMultiNode() == nil && spec.GetFlow() == nil && (len(spec.GetCommand()) == 0) == (spec.GetRun() == ""):
 		return request.Invalid("exactly one of command and run must be given: command has %d words, run %d bytes", len(spec.GetCommand()), len(spec.GetRun()))
 	}
 	if err := checkProgram("", spec.GetCommand(), spec.GetRun()); err != nil {

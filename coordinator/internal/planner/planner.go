@@ -232,8 +232,11 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		var facts []*reuse.Job
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
-			if grows(j.Spec) != grows(now.Spec) {
+			if grows(j.Spec) != grows(now.Spec) || j.IsFlow() {
 				continue // their rows mean different things
+			}
+			if series := now.Spec.GetStepOf().GetSeries(); series != 0 && series != id && series != j.Spec.GetStepOf().GetSeries() {
+				continue
 			}
 			e := &earlierJob{
 				Progress: jobresults.Progress{

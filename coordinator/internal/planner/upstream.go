@@ -30,6 +30,12 @@ func describeDependency(st *state.State, job uint64, task *uint64, kind volleyv1
 	return d
 }
 
+// IdentifyResults returns a digest that is equal for two jobs if one has reused all results of the other, and has no more.
+func IdentifyResults(st *state.State, job uint64) []byte {
+	digest, _ := identifyResults(st, job, nil, false)
+	return digest
+}
+
 // identifyResults returns a digest of the tasks that have produced the results of a job or of one task of it,
 // or will, and when the last of them was produced. With inOrder, the digest also covers which index has which.
 // Its cost grows with the runs of reused tasks.

@@ -170,7 +170,7 @@ func (p *Points) Size() uint64 {
 		if m := p.Spec.GetMultiNode(); m != nil {
 			return sharding.Ranks(m)
 		}
-		return 1
+		return uint64(max(1, len(p.Spec.GetFlow().GetSteps())))
 	case *volleyv1.Space_Sweep:
 		return p.space.Len()
 	case *volleyv1.Space_Map:

@@ -13,7 +13,11 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
+// Reasons why a step is not kept.
 const (
+	ReasonNew    = "new"
+	ReasonFailed = "it failed"
+
 	reasonSkip      = "left out by --skip"
 	reasonNotChosen = "left out by --from or --only"
 )
@@ -37,6 +41,8 @@ type Beginning struct {
 	Earlier *Run
 	// Resumes: it goes on with the work of Earlier, so events and steps that were passed over stay.
 	Resumes bool
+	// IsFresh is StepRun.fresh for all steps.
+	IsFresh bool
 	// Compare says how the job of step i differs from that of the step with its name in Earlier, which had this outcome.
 	// It is nil in a rerun, which has the same jobs.
 	Compare func(i int, outcome *journalv1.StepRun) Difference
@@ -94,7 +100,7 @@ func (c *continuation) planStep(i int) (next *journalv1.StepRun, reason string) 
 	}
 	c.changed[i] = reason != "" || s.followsAny(c.changed) || s.followsAny(c.forced)
 	reason = cmp.Or(reason, c.findReasonToRun(i, old))
-	next = &journalv1.StepRun{State: Waiting, MadeUpBy: s.madeUpBy, Series: old.GetSeries(), Forced: c.forced[i], Fresh: c.forced[i] || old.GetFresh()}
+	next = &journalv1.StepRun{State: Waiting, MadeUpBy: s.madeUpBy, Series: old.GetSeries(), Forced: c.forced[i], Fresh: c.IsFresh || c.forced[i] || old.GetFresh()}
 	if c.forced[i] || s.NoReuse && c.Compare != nil || s.followsAny(c.runs) && !s.isMap() {
 		next.Series = 0
 	}
@@ -148,7 +154,7 @@ func (c *continuation) earlierOutcome(i int) *journalv1.StepRun {
 // findDifference compares step i with the earlier one of its name.
 func (c *continuation) findDifference(i int, old *journalv1.StepRun) Difference {
 	if old == nil {
-		return Difference{Reason: "new"}
+		return Difference{Reason: ReasonNew}
 	}
 	s, was := c.graph.steps[i], c.Earlier.Graph.steps[c.Earlier.Graph.index[c.graph.Names[i]]]
 	isItsDay, _ := c.graph.Calendar.Matches(s.days, c.Day) // Decide reports the error
@@ -172,7 +178,7 @@ func (c *continuation) findReasonToRun(i int, old *journalv1.StepRun) string {
 	case outcomeOf(old) == unfinished:
 		return "it had not ended"
 	case old.GetState() == Failed && !c.staysTolerated(i):
-		return "it failed"
+		return ReasonFailed
 	case s.followsAny(c.runs):
 		return "it follows " + c.graph.Names[s.firstMarked(c.runs)]
 	case old.GetOutdated(), old.GetPassedOver() && !c.Resumes:

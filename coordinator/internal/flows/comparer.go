@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package flows
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/planner"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/render"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// comparer finds out which steps of a new flow differ from those of the run that it continues.
+type comparer struct {
+	Config
+	req     *volleyv1.SubmitJobRequest
+	values  *valueReader
+	earlier *View
+	day     calendar.Day
+
+	hasFoundChange bool
+	// err voids the comparison.
+	err error
+}
+
+// continueEarlier enters the run that the flow continues, if there is one, in its beginning and its plan.
+func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *volleyv1.PlanJobResponse) {
+	spec := c.req.GetSpec()
+	c.err = c.Engine.View(ctx, func(st *state.State) {
+		if j := findEarlierFlow(st, request.RightsOf(ctx), spec); j != nil {
+			c.earlier = NewView(st, j)
+		}
+	})
+	if c.err != nil || c.earlier == nil {
+		return
+	}
+	if err := c.earlier.compile(); err != nil {
+		return // another version has accepted it; the flow starts anew
+	}
+	run := &c.earlier.run
+	if !run.IsComplete() && (spec.GetFlow().GetDay() == "" || b.Day == run.Day) {
+		b.Day, b.Resumes = run.Day, true
+	}
+	if out.PreviousJobId = request.FormatID(c.earlier.id); c.earlier.isLive && b.Day == run.Day {
+		out.LiveJobId = out.GetPreviousJobId()
+	}
+	if !slices.EqualFunc(spec.GetProvenance().GetUpstream(), c.earlier.spec.GetProvenance().GetUpstream(), func(a, b *volleyv1.Upstream) bool {
+		return bytes.Equal(a.GetDigest(), b.GetDigest())
+	}) {
+		out.Reasons = []string{fmt.Sprintf("the results that the flow depends on changed since job %d", c.earlier.id)}
+		return
+	}
+	out.SameWork = out.GetLiveJobId() != "" && hasSameRules(spec.GetFlow(), c.earlier.spec.GetFlow())
+	c.day, run.ValuesOf, b.Earlier = b.Day, c.values.newLookup(ctx), run
+	b.Compare = func(i int, outcome *journalv1.StepRun) flow.Difference {
+		return c.compareStep(ctx, spec.GetFlow().GetSteps()[i], outcome)
+	}
+}
+
+// findEarlierFlow returns the caller's newest flow of a spec's name and project, and of its day if there is such a one.
+func findEarlierFlow(st *state.State, who request.Caller, spec *volleyv1.JobSpec) (newest *state.Job) {
+	day := spec.GetFlow().GetDay()
+	for _, id := range slices.Backward(st.JobsNamed(spec.GetName())) {
+		j := st.Job(id)
+		if !j.IsFlow() || !who.Owns(j) || !provenance.SameProject(j.Spec, spec) {
+			continue
+		}
+		if day == "" || day == j.Spec.GetFlow().GetDay() {
+			return j
+		}
+		newest = cmp.Or(newest, j)
+	}
+	return newest
+}
+
+// hasSameRules reports whether a flow asks for nothing that a live one does not do, apart from the jobs of its steps.
+func hasSameRules(now, live *volleyv1.Flow) bool {
+	choiceOf := func(f *volleyv1.Flow) *volleyv1.Flow {
+		return &volleyv1.Flow{From: f.GetFrom(), Only: f.GetOnly(), Skip: f.GetSkip()}
+	}
+	return proto.Equal(choiceOf(now), choiceOf(live)) && slices.EqualFunc(now.GetSteps(), live.GetSteps(), func(a, b *volleyv1.FlowStep) bool {
+		a, b = proto.CloneOf(a), proto.CloneOf(b)
+		a.Spec, b.Spec = nil, nil
+		return proto.Equal(a, b)
+	})
+}
+
+// compareStep is flow.Beginning.Compare.
+func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, outcome *journalv1.StepRun) flow.Difference {
+	n := slices.Index(c.earlier.run.Graph.Names, step.GetName())
+	now, was := step.GetSpec(), c.earlier.spec.GetFlow().GetSteps()[n].GetSpec()
+	hasSucceeded, isDeferred := outcome.GetState() == flow.Succeeded, now.GetDeferred() != nil || now.GetSpace().GetMap() != nil
+	var change, doubt string
+	switch {
+	case !proto.Equal(tasksOf(now), tasksOf(was)):
+		change = "its tasks or its metric changed"
+	case outcome.GetJob() != 0 && !isDeferred:
+		change, doubt = c.askPlanner(ctx, n, now, outcome)
+	case sharding.JobIdentity(now) != sharding.JobIdentity(was), now.GetProvenance().GetVersion() != was.GetProvenance().GetVersion():
+		doubt, c.hasFoundChange = "its command or files changed", true
+	case hasSucceeded:
+		doubt = "only if what it reads has changed"
+	case outcome.GetJob() == 0:
+		doubt = findChangedFile(now, was)
+	}
+	if hasSucceeded && (!proto.Equal(now.GetResults(), was.GetResults()) || now.GetOutputs().GetTo() != was.GetOutputs().GetTo()) {
+		doubt = "its results go elsewhere"
+	}
+	c.hasFoundChange = c.hasFoundChange || change != ""
+	difference := flow.Difference{Reason: cmp.Or(change, doubt)}
+	if change == "" && doubt != "" && hasSucceeded {
+		c.err = cmp.Or(c.err, request.ViewJobByNumber(ctx, c.Engine, outcome.GetJob(), func(st *state.State, j *state.Job) {
+			difference.Results = planner.IdentifyResults(st, j.ID)
+		}))
+	}
+	return difference
+}
+
+// askPlanner compares a step with the job that it had as step n of the earlier run, by the rule for all jobs. With
+// doubt, it differs from that job and still has no task to run, as after --keep-done or an edit that was taken back.
+func (c *comparer) askPlanner(ctx context.Context, n int, written *volleyv1.JobSpec, outcome *journalv1.StepRun) (change, doubt string) {
+	spec, err := c.earlier.bindStep(n, written, c.day, outcome.GetSeries())
+	if err != nil {
+		return "it takes other values from the steps before it", ""
+	}
+	plan, err := c.Submitter.PlanJob(ctx, &volleyv1.PlanJobRequest{Spec: spec, KeepDone: c.req.GetKeepDone()})
+	if mayPass(err) {
+		c.err = err
+	}
+	switch reasons := render.FirstNames(plan.GetReasons()); {
+	case err != nil:
+		return status.Convert(err).Message(), ""
+	case plan.GetChanged()+plan.GetNewPoints() > 0, outcome.GetState() == flow.Succeeded && plan.GetReused() < plan.GetTotal():
+		return cmp.Or(reasons, "it changed"), ""
+	default:
+		return "", reasons
+	}
+}
+
+// tasksOf returns the parts of a stored spec that say which tasks it has and which is the best, without the records of a map.
+func tasksOf(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	tasks := &volleyv1.JobSpec{Space: spec.GetSpace(), Metric: spec.GetMetric(), JobInputs: spec.GetJobInputs()}
+	if m := spec.GetSpace().GetMap(); m != nil {
+		tasks.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Over: m.GetOver()}}}
+	}
+	return tasks
+}
+
+// findChangedFile names a file that both specs watch and have found to differ, such as a script outside the project.
+func findChangedFile(now, was *volleyv1.JobSpec) string {
+	digests := map[string][]byte{}
+	for _, w := range was.GetProvenance().GetWatched() {
+		digests[w.GetPath()] = w.GetDigest()
+	}
+	for _, w := range now.GetProvenance().GetWatched() {
+		if before := digests[w.GetPath()]; w.FileSize != nil && !w.GetMayWrite() && len(before) > 0 && !bytes.Equal(before, w.GetDigest()) {
+			return w.GetPath() + " changed"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package flows
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/reconcile"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/flow"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// parallelFlows is how many flows are worked on at a time. Most of that is waiting for the journal.
+	parallelFlows = 32
+	// Up to startsInOrder steps that are due together get their job ids in the order of the file. More share writes of the journal.
+	startsInOrder, parallelStarts = 8, 32
+	// refusalPause is when a refused step is submitted again unless a job ends first: nothing tells of a raised quota or a freed disk.
+	refusalPause = 5 * time.Second
+)
+
+// Submitter submits and plans the jobs of steps.
+type Submitter interface {
+	SubmitStored(ctx context.Context, by *volleyv1.Submitter, req *volleyv1.SubmitJobRequest, amend func(*journalv1.Submit)) (*volleyv1.SubmitJobResponse, error)
+	PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error)
+}
+
+// Config is what flows need of the coordinator.
+type Config struct {
+	Engine    request.Engine
+	Submitter Submitter
+	Points    *points.Cache
+	Outputs   *jobresults.OutputStore
+}
+
+// Driver starts, skips and retries the steps of all flows. It is safe for concurrent use, and only Close blocks.
+type Driver struct {
+	config Config
+	queue  *reconcile.Queue[uint64]
+
+	mu     sync.Mutex
+	caches map[uint64]*flowCache
+	// refused has the flows with a step that waits for the end of some job.
+	refused map[uint64]bool
+}
+
+// flowCache is what the passes over one flow share.
+type flowCache struct {
+	graph  *flow.Graph
+	values *valueReader
+}
+
+// NewDriver returns a driver that waits for Resume and Release.
+func NewDriver(c Config) *Driver {
+	d := &Driver{config: c, caches: map[uint64]*flowCache{}, refused: map[uint64]bool{}}
+	d.queue = reconcile.New(parallelFlows, d.advanceFlow)
+	return d
+}
+
+// Resume continues the flows of the previous leader. Call it in a view.
+func (d *Driver) Resume(st *state.State) {
+	for id := range st.JobIndex().All().All() {
+		if j := st.Job(id); j.IsFlow() && j.Live() {
+			d.queue.Wake(id)
+		}
+	}
+}
+
+// Release takes the effects of a durable batch.
+func (d *Driver) Release(_ *state.State, effects []state.Effect) {
+	hasJobEnded := false
+	for _, e := range effects {
+		switch e := e.(type) {
+		case state.FlowEffect:
+			d.queue.Wake(e.Job)
+		case state.JobEffect:
+			hasJobEnded = hasJobEnded || e.Terminal
+		}
+	}
+	if hasJobEnded {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		for id := range d.refused {
+			d.queue.Wake(id)
+		}
+	}
+}
+
+// Reset forgets all flows. Call it on loss of leadership.
+func (d *Driver) Reset() {
+	d.queue.Reset()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.caches)
+	clear(d.refused)
+}
+
+// Close returns when all work has ended.
+func (d *Driver) Close() { d.queue.Close() }
+
+// viewFlow returns nil for a flow in which nothing will start any more.
+func (d *Driver) viewFlow(ctx context.Context, id uint64) (v *View, cache *flowCache, err error) {
+	err = d.config.Engine.View(ctx, func(st *state.State) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		j := st.Job(id)
+		if j == nil || !j.IsFlow() || !j.Live() {
+			delete(d.caches, id)
+			delete(d.refused, id)
+			return
+		}
+		if d.caches[id] == nil {
+			d.caches[id] = &flowCache{values: newValueReader(d.config)}
+		}
+		v, cache = NewView(st, j), d.caches[id]
+	})
+	return v, cache, err
+}
+
+// advanceFlow does what is due in a flow.
+func (d *Driver) advanceFlow(ctx context.Context, id uint64) (next time.Time, err error) {
+	v, cache, err := d.viewFlow(ctx, id)
+	if err != nil || v == nil {
+		return next, err
+	}
+	v.run.Graph, v.run.ValuesOf = cache.graph, cache.values.newLookup(ctx)
+	if err := v.compile(); err != nil {
+		return next, d.journalEntry(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id, Reason: err.Error(), KeepReasons: true}}})
+	}
+	cache.graph = v.run.Graph
+	due := v.run.Decide(time.Now().UnixMilli())
+	if cache.values.err != nil {
+		return next, cache.values.err
+	}
+	if len(due.Changes) > 0 {
+		return next, d.journalEntry(ctx, v.changeEntry(due.Changes...)) // this wakes the flow for its starts
+	}
+	isRefused, err := d.startSteps(ctx, v, cache.values, due.Starts)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.refused, id)
+	if again := time.Now().Add(refusalPause).UnixMilli(); isRefused {
+		d.refused[id], due.Next = true, min(cmp.Or(due.Next, again), again)
+	}
+	if due.Next != 0 {
+		next = time.UnixMilli(due.Next)
+	}
+	return next, err
+}
+
+// journalEntry takes no notice if the entry has been overtaken.
+func (d *Driver) journalEntry(ctx context.Context, e *journalv1.Entry) error {
+	if _, err := d.config.Engine.Do(ctx, e); !errors.Is(err, state.ErrConflict) {
+		return err
+	}
+	return nil
+}
+
+// startSteps submits or retries steps, and records why not. isRefused: some have to wait.
+func (d *Driver) startSteps(ctx context.Context, v *View, values *valueReader, starts []flow.Start) (isRefused bool, err error) {
+	refusals := make([]error, len(starts))
+	var fullQueues sync.Map // to their refusal, so that a thousand steps behind a quota cost one submit
+	var submits errgroup.Group
+	if submits.SetLimit(1); len(starts) > startsInOrder {
+		submits.SetLimit(parallelStarts)
+	}
+	for n, start := range starts {
+		written := v.spec.GetFlow().GetSteps()[start.Step].GetSpec()
+		queue := [2]string{written.GetQueue(), written.GetGroup()}
+		if refusal, isFull := fullQueues.Load(queue); isFull {
+			refusals[n], _ = refusal.(error)
+			continue
+		}
+		req, err := v.submitRequest(start)
+		if refusals[n] = cmp.Or(values.err, err); refusals[n] != nil {
+			continue
+		}
+		submits.Go(func() error {
+			if refusals[n] = d.startStep(ctx, v, req); lacksRoom(refusals[n]) {
+				fullQueues.Store(queue, refusals[n])
+			}
+			return nil
+		})
+	}
+	_ = submits.Wait()
+	return slices.ContainsFunc(refusals, lacksRoom), d.recordRefusals(ctx, v, starts, refusals)
+}
+
+func (d *Driver) startStep(ctx context.Context, v *View, req *volleyv1.SubmitJobRequest) (err error) {
+	i := req.GetSpec().GetStepOf().GetIndex()
+	if s := v.run.State.GetSteps()[i]; s.GetTries() > 0 {
+		_, err = d.config.Engine.Do(ctx, v.changeEntry(&journalv1.StepChange{Index: i, Kind: journalv1.StepChangeKind_STEP_CHANGE_KIND_RETRY, WaitsUntil: s.GetWaitsUntil()}))
+	} else {
+		_, err = d.config.Submitter.SubmitStored(ctx, v.spec.GetFlow().GetSubmitter(), req, nil)
+	}
+	return request.ToStatus(err)
+}
+
+// recordRefusals fails the steps whose refusal is final, and tells of those that wait.
+func (d *Driver) recordRefusals(ctx context.Context, v *View, starts []flow.Start, refusals []error) (err error) {
+	var changes []*journalv1.StepChange
+	for n, refusal := range refusals {
+		s := v.run.State.GetSteps()[starts[n].Step]
+		change := &journalv1.StepChange{Index: uint32(starts[n].Step), Kind: journalv1.StepChangeKind_STEP_CHANGE_KIND_FAIL, Reason: status.Convert(refusal).Message()}
+		switch {
+		case refusal == nil:
+		case mayPass(refusal):
+			err = refusal
+		case !lacksRoom(refusal):
+			changes = append(changes, change)
+		case !strings.HasPrefix(s.GetReason(), reasonRefused):
+			change.Kind, change.Reason, change.WaitsUntil = journalv1.StepChangeKind_STEP_CHANGE_KIND_WAIT, reasonRefused+change.Reason, s.GetWaitsUntil()
+			changes = append(changes, change)
+		}
+	}
+	if len(changes) == 0 {
+		return err
+	}
+	return cmp.Or(d.journalEntry(ctx, v.changeEntry(changes...)), err)
+}
+
+const reasonRefused = "waits to be accepted: "
+
+// lacksRoom reports whether a refusal is that of a quota or a full disk.
+func lacksRoom(err error) bool {
+	return status.Code(err) == codes.ResourceExhausted || status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), state.ErrQuota.Error())
+}
+
+// mayPass reports whether an error says nothing about the request: the coordinator could not answer.
+func mayPass(err error) bool {
+	code := status.Code(request.ToStatus(err))
+	return code == codes.Unavailable || code == codes.Canceled || code == codes.DeadlineExceeded
+}

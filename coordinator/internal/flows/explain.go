@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package flows
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/flow"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Explain says why a flow, or the step of one of its tasks, is in its state. It returns nil if the flow's dependencies
+// say that. Without details it names no step. Call it in a view.
+func Explain(st *state.State, j *state.Job, task *uint64, withDetails bool) *volleyv1.ExplainJobResponse {
+	if !j.IsFlow() || j.UnsatisfiedDependencies() > 0 {
+		return nil
+	}
+	out := &volleyv1.ExplainJobResponse{State: j.State(), Tier: volleyv1.WaitTier_WAIT_TIER_NONE, Reason: "flow " + j.IDString()}
+	steps := Describe(st, j).GetSteps()
+	switch {
+	case task != nil && len(steps) > 0:
+		out.State, steps = j.TaskState(st, *task), steps[*task:*task+1]
+	case out.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+		out.Reason += " has succeeded"
+		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return !s.GetTolerated() })
+	case j.Terminal():
+		out.Reason += " has failed"
+		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return s.GetState() != flow.Failed || s.GetTolerated() })
+		out.Remedy = fmt.Sprintf("run its file again, or `volley rerun %d`: both go on from there", j.ID)
+	default:
+		steps = currentSteps(steps)
+	}
+	if len(steps) > 0 && !slices.ContainsFunc(steps, func(s *volleyv1.StepStatus) bool { return s.GetState() != flow.Waiting }) {
+		out.Tier = volleyv1.WaitTier_WAIT_TIER_DEPENDENCY
+	}
+	if withDetails {
+		addSteps(out, j, steps)
+	} else if !j.Terminal() {
+		out.Reason += " has not ended"
+	}
+	return out
+}
+
+// currentSteps returns those that run, or wait for something other than a step.
+func currentSteps(steps []*volleyv1.StepStatus) []*volleyv1.StepStatus {
+	isUnfinished := map[string]bool{}
+	for _, s := range steps {
+		isUnfinished[s.GetName()] = s.GetState() == flow.Waiting || s.GetState() == flow.Running
+	}
+	return slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool {
+		waitsForStep := s.GetJob() == nil && s.GetWaitsUntil() == 0 && slices.ContainsFunc(s.GetAfterSteps(), func(name string) bool { return isUnfinished[name] })
+		return !isUnfinished[s.GetName()] || waitsForStep
+	})
+}
+
+// addSteps tells of the first few steps.
+func addSteps(out *volleyv1.ExplainJobResponse, j *state.Job, steps []*volleyv1.StepStatus) {
+	const most = 3
+	separator := ": "
+	for _, s := range steps[:min(len(steps), most)] {
+		out.Reason, separator = out.GetReason()+separator+describeStep(s), "; "
+		if events := s.GetAwaitedEvents(); len(events) > 0 {
+			out.Remedy = fmt.Sprintf("send it with `volley event send %d %s`", j.ID, events[0])
+		}
+	}
+	if len(steps) > most {
+		out.Reason += fmt.Sprintf("; and %d more", len(steps)-most)
+	}
+}
+
+func describeStep(s *volleyv1.StepStatus) string {
+	name := "step " + s.GetName()
+	if s.GetJob() != nil {
+		name += " (job " + s.GetJob().GetId() + ")"
+	}
+	switch {
+	case s.GetState() == flow.Waiting:
+		return name + " " + s.GetReason()
+	case s.GetState() == flow.Skipped:
+		return name + " was skipped: " + s.GetReason()
+	case s.GetTolerated():
+		return name + " failed (" + s.GetReason() + "), and another step made up for it"
+	case s.GetState() == flow.Failed:
+		return name + " failed: " + s.GetReason()
+	case s.GetState() == flow.Succeeded:
+		return name + " has succeeded"
+	case s.GetJob().GetState() == volleyv1.JobState_JOB_STATE_RUNNING:
+		return name + " is running"
+	}
+	return name + " has not started yet"
+}

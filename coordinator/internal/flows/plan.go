@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package flows
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/internal/planner"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/job/flow"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Plan returns how a submit of a valid flow begins, and what PlanJob says of it. It sets the day in the request's spec.
+func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journalv1.FlowRun, *volleyv1.PlanJobResponse, error) {
+	spec := req.GetSpec()
+	graph, err := flow.Compile(spec.GetFlow())
+	if err != nil {
+		return nil, nil, request.Invalid("%v", err)
+	}
+	if err := planner.CompleteProvenance(ctx, c.Engine, spec); err != nil {
+		return nil, nil, request.ToStatus(err)
+	}
+	beginning := flow.Beginning{Choice: spec.GetFlow(), Day: graph.Calendar.DayOf(time.Now()), IsFresh: !req.GetReuse()}
+	if day, err := calendar.ParseDay(spec.GetFlow().GetDay()); err == nil {
+		beginning.Day, spec.Flow.Day = day, day.String()
+	}
+	out := &volleyv1.PlanJobResponse{Total: uint64(len(graph.Names)), KnowsProvenance: true}
+	comparison := &comparer{Config: c, req: req, values: newValueReader(c)}
+	if req.GetReuse() && spec.GetFiring() == nil {
+		comparison.continueEarlier(ctx, &beginning, out)
+	}
+	run, reasons := graph.Begin(beginning)
+	if err := cmp.Or(comparison.err, comparison.values.err); err != nil {
+		return nil, nil, request.ToStatus(err)
+	}
+	spec.Flow.Day, run.KeepDone = beginning.Day.String(), req.GetKeepDone()
+	out.SameWork = out.SameWork && !comparison.hasFoundChange
+	out.Flow = (&flow.Run{Graph: graph, State: run, Day: beginning.Day}).Describe()
+	for i, step := range out.Flow.GetSteps() {
+		switch step.Reason = cmp.Or(reasons[i], step.GetReason()); reasons[i] {
+		case "":
+			out.Reused++
+		case flow.ReasonNew:
+			out.NewPoints++
+		case flow.ReasonFailed:
+			out.Failed++
+		default:
+			out.Changed++
+		}
+	}
+	return run, out, nil
+}
