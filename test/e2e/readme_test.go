@@ -32,6 +32,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/results.md", 1, 4},
 		{"docs/outputs.md", 2, 7},
 		{"docs/pipelines.md", 2, 3},
+		{"docs/notifications.md", 2, 4},
 		{"docs/limits.md", 1, 9},
 		{"docs/sharing.md", 0, 8},
 		{"docs/troubleshooting.md", 1, 7},
