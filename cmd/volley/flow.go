@@ -39,7 +39,7 @@ func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string) 
 	}
 	parts, failed := []string{newFlowPicture(a, w, flow).Summary(time.Now())}, failedSteps(flow)
 	for _, step := range failed[:min(len(failed), mostQuoted)] {
-		parts = append(parts, quoteFailedStep(ctx, a, s, a.style(w), step))
+		parts = append(parts, quoteFailure(ctx, a, s, a.style(w), client.Ref{ID: step.GetJob().GetId()}, step.GetReason()))
 	}
 	_, err = io.WriteString(w, strings.Join(parts, "\n"))
 	return flow, err
@@ -52,14 +52,16 @@ func failedSteps(flow *volleyv1.GetFlowResponse) []*volleyv1.StepStatus {
 	})
 }
 
-// quoteFailedStep gives the last lines of a failed task, and a hint. It leaves out what cannot be read at once.
-func quoteFailedStep(ctx context.Context, a *app, s *session, style render.Style, step *volleyv1.StepStatus) string {
+// quoteFailure gives the last lines of a failed task, or of one of a job, and a hint. It leaves out what cannot be read at once.
+func quoteFailure(ctx context.Context, a *app, s *session, style render.Style, ref client.Ref, reason string) string {
 	const tailBytes, patience = 4 << 10, 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	job, kind := step.GetJob(), render.Clean(step.GetReason())
-	ref := client.Ref{ID: job.GetId()}
-	detail, _ := s.Job(ctx, ref)
+	detail, err := s.Job(ctx, ref)
+	if err != nil || detail.GetJob().GetHidden() || detail.GetJob().GetFlow() {
+		return ""
+	}
+	job, kind := detail.GetJob(), render.Clean(reason)
 	explanation, _ := s.Explain(ctx, ref)
 	failures := explanation.GetFailures()
 	if len(failures) > 0 && len(failures[0].GetExamples()) > 0 {

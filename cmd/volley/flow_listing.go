@@ -79,19 +79,27 @@ func flowNeedsStep(command string, d *volleyv1.JobDetail) error {
 
 // explainMissingStep replaces the error for a name that no job has, if that is FLOW.STEP of a step that has not run.
 func explainMissingStep(ctx context.Context, s *session, name string, notFound error) error {
+	if client.Kind(notFound) != client.NotFound {
+		return notFound
+	}
+	step, task := findStep(ctx, s, name)
+	if step == nil || step.GetJob() != nil {
+		return notFound
+	}
+	return &client.Error{Kind: client.NotFound, Msg: render.Clean(fmt.Sprintf("step %s of job %s has not run: %s", step.GetName(), task.ID, step.GetReason()))}
+}
+
+// findStep returns the step that FLOW.STEP names, or nil, and its task in the flow.
+func findStep(ctx context.Context, s *session, name string) (*volleyv1.StepStatus, client.Ref) {
 	dot := strings.LastIndexByte(name, '.')
-	if client.Kind(notFound) != client.NotFound || dot <= 0 {
-		return notFound
+	if dot <= 0 {
+		return nil, client.Ref{}
 	}
-	ref, err := s.Resolve(ctx, name[:dot])
-	if err != nil {
-		return notFound
-	}
-	flow, _ := s.Flow(ctx, ref.ID) // it may be no flow
-	for _, step := range flow.GetSteps() {
-		if step.GetName() == name[dot+1:] && step.GetJob() == nil {
-			return &client.Error{Kind: client.NotFound, Msg: render.Clean(fmt.Sprintf("step %s of job %s has not run: %s", step.GetName(), ref.ID, step.GetReason()))}
+	flow, _ := s.Flow(ctx, name[:dot]) // it may be no flow
+	for i, step := range flow.GetSteps() {
+		if step.GetName() == name[dot+1:] {
+			return step, client.Ref{ID: flow.GetJob().GetId(), Index: uint64(i), Child: true}
 		}
 	}
-	return notFound
+	return nil, client.Ref{}
 }

@@ -120,7 +120,7 @@ func (s *session) listTasks(ctx context.Context, job string, states ...volleyv1.
 func (s *session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
 	e, err := s.Client.Explain(ctx, ref)
 	if err == nil && s.embedded != nil && !s.embedded.HasWorker() && !client.Terminal(e.State) {
-		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
+		e.Tier, e.Cause = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS, nil
 		e.Reason = "no task is running, because no worker runs in " + s.embedded.Dir()
 		e.Remedy = fmt.Sprintf("`volley wait %s` continues the job", ref.ID)
 	}

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,14 +18,15 @@ import (
 
 func newWhyCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "why JOB[:INDEX|#RANK]",
+		Use:   "why JOB[:INDEX|#RANK] | FLOW.STEP",
 		Short: "Explain why a job waits or failed",
 		Long: `Explain why a job or task is waiting and what would change that, or how it failed.
+A chain of dependencies or steps is followed to what really runs, waits or has failed.
 
 For a job that waits for room it estimates the next start, if enough is known of
 how long tasks take. JSON and YAML also have the use of the job's user and group,
 and who goes first.`,
-		Example:           "  volley why 3\n  volley why 3:17",
+		Example:           "  volley why 3\n  volley why 3:17\n  volley why nightly.report",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runWhy(cmd.Context(), a, args[0]) },
@@ -38,7 +41,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		return err
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ref, err := resolveJob(ctx, s, a.err, name)
+		ref, step, err := resolveStepOrJob(ctx, a, s, name)
 		if err != nil {
 			return err
 		}
@@ -53,6 +56,12 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			_, err = fmt.Fprintln(a.out, render.Enum(e.Tier))
 			return err
 		}
+		if step != nil {
+			fmt.Fprintf(a.out, "step %s  %s\n", render.Clean(name), render.Enum(step.GetState()))
+			printIndented(a.out, e.GetReason(), e.GetRemedy())
+			printRootCause(ctx, a, s, e.GetCause())
+			return nil
+		}
 		d, err := s.Job(ctx, ref)
 		if err != nil {
 			return err
@@ -65,12 +74,51 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if err := printExplanation(a, ref, e, r, d.GetChild().GetStopped()); err != nil {
 			return err
 		}
+		printRootCause(ctx, a, s, e.GetCause())
 		f := facts{style: a.outStyle()}
 		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
 			_, err = fmt.Fprintf(a.out, "\n%s", f.String())
 		}
 		return err
 	})
+}
+
+// resolveStepOrJob looks for FLOW.STEP in the flow first: a job of that name may be of an earlier run. If no job
+// explains the step, it returns the step, and its task in the flow.
+func resolveStepOrJob(ctx context.Context, a *app, s *session, name string) (client.Ref, *volleyv1.StepStatus, error) {
+	switch step, task := findStep(ctx, s, name); {
+	case step == nil:
+		ref, err := resolveJob(ctx, s, a.err, name)
+		return ref, nil, err
+	case step.GetJob() == nil, step.GetState() == volleyv1.StepState_STEP_STATE_WAITING, step.GetState() == volleyv1.StepState_STEP_STATE_SKIPPED:
+		return task, step, nil
+	default:
+		return client.Ref{ID: step.GetJob().GetId()}, nil, nil
+	}
+}
+
+// printRootCause prints the end of a chain, which may be nil, and the last output of a task that has failed there.
+func printRootCause(ctx context.Context, a *app, s *session, cause *volleyv1.RootCause) {
+	if cause == nil {
+		return
+	}
+	e := cause.GetExplanation()
+	fmt.Fprintf(a.out, "\n%s\n", render.Cause(cause))
+	if e.GetState() != volleyv1.JobState_JOB_STATE_FAILED {
+		printIndented(a.out, progress.StartText(e), e.GetRemedy())
+	} else if ref, err := s.Resolve(ctx, cause.GetJobId()); err == nil {
+		_, lastOutput, _ := strings.Cut(quoteFailure(ctx, a, s, a.outStyle(), ref, ""), "\n") // its heading repeats the cause
+		fmt.Fprint(a.out, lastOutput)
+	}
+}
+
+// printIndented leaves out empty lines.
+func printIndented(w io.Writer, lines ...string) {
+	for _, line := range lines {
+		if line != "" {
+			fmt.Fprintf(w, "  %s\n", render.Clean(line))
+		}
+	}
 }
 
 // printExplanation prints e, and what r has of the job beside it.
@@ -81,15 +129,7 @@ func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r 
 		head += "  " + st.Yellow(render.Enum(e.Tier))
 	}
 	fmt.Fprintln(a.out, head)
-	if e.Reason != "" {
-		fmt.Fprintf(a.out, "  %s\n", render.Clean(e.Reason))
-	}
-	if text := progress.StartText(e); text != "" {
-		fmt.Fprintf(a.out, "  %s\n", text)
-	}
-	if e.Remedy != "" {
-		fmt.Fprintf(a.out, "  %s\n", render.Clean(e.Remedy))
-	}
+	printIndented(a.out, e.Reason, progress.StartText(e), e.Remedy)
 	if text := progress.RecordsText(r); text != "" && ref.String() == ref.ID {
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}

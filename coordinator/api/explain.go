@@ -33,6 +33,18 @@ type explainer struct {
 
 // ExplainJob implements JobService.
 func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
+	out, err := e.explainOne(ctx, req, !req.GetBrief())
+	if cause := out.GetCause(); cause != nil {
+		cause.Explanation, _ = e.explainOne(ctx, &volleyv1.ExplainJobRequest{JobId: cause.GetJobId()}, false)
+		if cause.Explanation == nil { // deleted meanwhile; the rest is of use without it
+			out.Cause = nil
+		}
+	}
+	return out, err
+}
+
+// explainOne explains one job or task. With findCause it names the root cause, but does not explain that.
+func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequest, findCause bool) (*volleyv1.ExplainJobResponse, error) {
 	var out *volleyv1.ExplainJobResponse
 	var held gpuHolders
 	var starting []leasedTask
@@ -54,6 +66,10 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
 			out = cmp.Or(flows.Explain(st, j, task, request.RightsOf(ctx).AccessTo(st, j) != request.SeeJob), out)
+			if findCause {
+				finder := causeFinder{st: st, caller: request.RightsOf(ctx)}
+				out.Cause = finder.findRootCause(chainLink{j, task})
+			}
 			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
 			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
 			if req.GetBrief() {

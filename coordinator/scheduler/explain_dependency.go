@@ -3,8 +3,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -12,25 +14,33 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// failedDependency is a job, or one of its tasks, that has failed and that another one waited for.
-type failedDependency struct {
+// dependency is a job, or one of its tasks, that another one depends on.
+type dependency struct {
 	job  *state.Job
 	task *uint64
 }
 
 // ref is the dependency as commands take it.
-func (d failedDependency) ref() string {
+func (d dependency) ref() string {
 	if d.task != nil && d.job.Array {
 		return fmt.Sprintf("%s:%d", d.job.IDString(), *d.task)
 	}
 	return d.job.IDString()
 }
 
-func (d failedDependency) String() string {
+func (d dependency) String() string {
 	if d.task != nil && d.job.Array {
 		return fmt.Sprintf("task %s (%s)", d.ref(), d.job.Name())
 	}
 	return fmt.Sprintf("job %s (%s)", d.ref(), d.job.Name())
+}
+
+func (d dependency) hasEnded(s *state.State) bool {
+	if d.task == nil {
+		return d.job.Terminal()
+	}
+	taskState := d.job.TaskState(s, *d.task)
+	return taskState == volleyv1.JobState_JOB_STATE_SUCCEEDED || taskState == volleyv1.JobState_JOB_STATE_FAILED
 }
 
 // explainFailedDependency replaces the explanation of a job or task that has failed only because of what
@@ -72,16 +82,16 @@ func explainFailedDependency(s *state.State, j *state.Job, task *uint64, what st
 }
 
 // failedDependencies lists what a job, or one of its tasks, depends on and is failed now.
-func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []failedDependency) {
+func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []dependency) {
 	for n, d := range j.Depends() {
-		dep := failedDependency{s.Job(d.GetJob()), d.Index}
+		dep := dependency{s.Job(d.GetJob()), d.Index}
 		switch {
 		case d.GetJob() == 0 && task != nil:
 			first, ok := j.BeforeFailedSequence(*task)
 			if !ok {
 				continue
 			}
-			dep = failedDependency{j, &first}
+			dep = dependency{j, &first}
 		case dep.job == nil || j.Satisfied(n) || d.GetAnyOutcome():
 			continue
 		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
@@ -91,7 +101,56 @@ func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []fail
 		if dep.task != nil {
 			failed = dep.job.TaskState(s, *dep.task) == volleyv1.JobState_JOB_STATE_FAILED
 		}
-		if failed && !slices.ContainsFunc(list, func(other failedDependency) bool { return other.ref() == dep.ref() }) {
+		if failed && !slices.ContainsFunc(list, func(other dependency) bool { return other.ref() == dep.ref() }) {
+			list = append(list, dep)
+		}
+	}
+	return list
+}
+
+// BlockingDependency returns the job, or the task of it, for which a job or task waits or because of which it has
+// failed. Of several it returns the first by CompareBlockers. The job is nil if there is none.
+func BlockingDependency(s *state.State, j *state.Job, task *uint64) (*state.Job, *uint64) {
+	var blockers []dependency
+	switch c := j.Counts(); {
+	case task != nil && j.TaskState(s, *task) == volleyv1.JobState_JOB_STATE_PENDING,
+		task == nil && !j.Terminal() && c.Runnable+c.Starting+c.Running == 0:
+		blockers = awaitedDependencies(s, j, task)
+	case j.FailedByDependency(task) && (task != nil || j.Terminal()):
+		blockers = failedDependencies(s, j, task)
+	}
+	if len(blockers) == 0 {
+		return nil, nil
+	}
+	first := slices.MinFunc(blockers, func(a, b dependency) int { return CompareBlockers(a.job, b.job) })
+	return first.job, first.task
+}
+
+// CompareBlockers puts first the job that needs attention most: the earliest failure, then one that waits to start, then
+// one that waits for others. One that runs will end by itself.
+func CompareBlockers(a, b *state.Job) int {
+	rising := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_PENDING, volleyv1.JobState_JOB_STATE_RUNNABLE, volleyv1.JobState_JOB_STATE_FAILED}
+	return cmp.Or(slices.Index(rising, b.State())-slices.Index(rising, a.State()), cmp.Compare(a.Stopped, b.Stopped))
+}
+
+// awaitedDependencies lists what a job, or one of its tasks, depends on and has not ended.
+func awaitedDependencies(s *state.State, j *state.Job, task *uint64) (list []dependency) {
+	for n, d := range j.Depends() {
+		dep := dependency{s.Job(d.GetJob()), d.Index}
+		switch {
+		case d.GetJob() == 0 && task != nil:
+			// SEQUENTIAL tasks end in order, and there may be 10^8 before this one.
+			head := uint64(sort.Search(int(*task), func(i int) bool { return !dependency{j, new(uint64(i))}.hasEnded(s) }))
+			if head == *task {
+				continue
+			}
+			dep = dependency{j, &head}
+		case dep.job == nil || j.Satisfied(n):
+			continue
+		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
+			dep.task = task
+		}
+		if !dep.hasEnded(s) {
 			list = append(list, dep)
 		}
 	}
