@@ -19,17 +19,30 @@ import (
 type row struct {
 	line         int
 	dates, words []string
+	// isData: it cannot be a title or a header.
+	isData bool
 }
 
 // dateLikeRE also matches dates that are misspelt, so that they do not pass for a header.
 var dateLikeRE = lazyregexp.New(`^(\pL+[., ]*){0,2}(\d{1,4}[-/. 年]+\d\d?[-/. 月]+\d{1,4}|\d\d?\pL*[-/., ]+(\pL+[-/., ]+)?\d{4}|\d\d?-\pL+-\d\d|\d{8})日?( ?\(\pL+\)|[ T]\d\d?:[\d:.+ APMZ-]+)?$`)
 
+// dateStartRE matches the beginning of 2026-01-01..03, and 1/1.
+var dateStartRE = lazyregexp.New(`^(\d{4}[-/.年])?\d\d?[-/.月]\d`)
+
+// swallowedRowRE finds the date of a later row in a cell whose quote is not closed.
+var swallowedRowRE = lazyregexp.New(`\n.*\d+[-/.]\d+[-/.]\d+`)
+
 func appendRow(rows []row, line int, cells []string) []row {
 	r := row{line: line}
 	for _, cell := range cells {
+		if swallowed := swallowedRowRE.FindString(cell); swallowed != "" {
+			r.dates = append(r.dates, swallowed)
+		}
 		cell = strings.Join(strings.Fields(cell), " ")
-		if narrow := strings.Map(toHalfWidth, cell); dateLikeRE.MatchString(narrow) {
-			r.dates = append(r.dates, narrow)
+		narrow := strings.Map(toHalfWidth, cell)
+		r.isData = r.isData || dateStartRE.MatchString(narrow)
+		if dateLikeRE.MatchString(narrow) {
+			r.dates, r.isData = append(r.dates, narrow), true
 		} else if strings.ContainsFunc(cell, unicode.IsLetter) {
 			r.words = append(r.words, cell)
 		}
@@ -86,7 +99,7 @@ func readWorkbook(src table.Source) ([]row, error) {
 
 // readRows takes a holiday from each row, from the first with a date on.
 func readRows(into holidays, rows []row) error {
-	for len(rows) > 0 && rows[0].dates == nil {
+	for len(rows) > 0 && !rows[0].isData {
 		rows = rows[1:]
 	}
 	days, err := readDates(rows, "2 1 2006")
@@ -114,7 +127,7 @@ func readDates(rows []row, yearLast string) ([]calendar.Day, error) {
 			return days, fmt.Errorf("line %d has no date such as 2026-12-28; begin it with # if it is a comment", r.line)
 		}
 		if slices.Min(r.dates) != slices.Max(r.dates) {
-			return days, fmt.Errorf("line %d has several dates; write a row for each day, or export the calendar as ICS", r.line)
+			return days, fmt.Errorf("line %d has several dates, or a quote that is not closed; write a row for each day, or export the calendar as ICS", r.line)
 		}
 		day, ok := parseDate(r.dates[0], yearLast)
 		if !ok {
