@@ -14,6 +14,6 @@ runs.
 
 NAME is a schedule of your own, USER/NAME one of another user.`,
 		Example: "  volley schedule next nightly.yaml\n  volley schedule create nightly.yaml\n  volley schedule ls",
-	}, newScheduleCreateCommand(a), newScheduleLsCommand(a), newScheduleShowCommand(a),
+	}, newScheduleCreateCommand(a), newScheduleLsCommand(a), newScheduleShowCommand(a), newScheduleNextCommand(a),
 		newSchedulePauseCommand(a), newScheduleResumeCommand(a), newScheduleRunCommand(a), newScheduleRmCommand(a))
 }

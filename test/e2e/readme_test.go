@@ -33,6 +33,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/outputs.md", 2, 7},
 		{"docs/pipelines.md", 2, 3},
 		{"docs/notifications.md", 2, 4},
+		{"docs/calendars.md", 3, 2},
 		{"docs/limits.md", 1, 9},
 		{"docs/sharing.md", 0, 8},
 		{"docs/troubleshooting.md", 1, 7},

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const maxPreviewRuns = 100_000
+
+// schedulePreview is `volley schedule next`.
+type schedulePreview struct {
+	*app
+	count int
+	from  string
+}
+
+func newScheduleNextCommand(a *app) *cobra.Command {
+	p := &schedulePreview{app: a}
+	cmd := &cobra.Command{
+		Use:   "next FILE|NAME",
+		Short: "Show when a schedule will fire",
+		Long: `Show the next runs of a job file's schedule, or of one that has been created: the time in
+the schedule's zone, the business day that {day} stands for, and why a run was moved.
+
+Of a file only the key schedule and its holiday files are read, and no coordinator is needed.
+
+Exit status: 2 if the schedule is invalid, never fires, or its calendar has run out.`,
+		Example: "  volley schedule next nightly.yaml\n  volley schedule next nightly -n 50 --from 2027-04-01 -o json",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return p.run(cmd.Context(), args[0]) },
+	}
+	cmd.Flags().IntVarP(&p.count, "count", "n", 20, "`number` of runs to show")
+	cmd.Flags().StringVar(&p.from, "from", "", "begin at this date or `time`, such as \"2027-04-01 09:00\" in the schedule's zone (default now)")
+	a.outputFlag(cmd, "table", "table, json or yaml")
+	return cmd
+}
+
+func (p *schedulePreview) run(ctx context.Context, source string) error {
+	format, err := p.format()
+	if err != nil {
+		return err
+	}
+	if p.count < 1 || p.count > maxPreviewRuns {
+		return usagef("-n must be from 1 to %d, not %d", maxPreviewRuns, p.count)
+	}
+	spec, err := p.loadTimetable(ctx, source)
+	if err != nil {
+		return err
+	}
+	timetable, err := calendar.Compile(spec)
+	if err != nil {
+		return usagef("%s: %w", source, err)
+	}
+	from := time.Now()
+	if p.from != "" {
+		if from, err = timetable.Calendar().ParseTime(p.from); err != nil {
+			return usagef("--from: %w", err)
+		}
+	}
+	runs, remark, err := p.listRuns(timetable, from.Add(-time.Nanosecond))
+	if err != nil {
+		return usagef("%s: %w", source, err)
+	}
+	if format == render.FormatJSON || format == render.FormatYAML {
+		err = p.writeObjects(runs, format)
+	} else {
+		err = p.writeTable(runs, timetable)
+	}
+	if remark != "" {
+		fmt.Fprintln(p.err, remark)
+	}
+	return err
+}
+
+func (p *schedulePreview) loadTimetable(ctx context.Context, source string) (timetable *volleyv1.Timetable, err error) {
+	if hasJobFileName(strings.ToLower(source)) || strings.HasPrefix(source, ".") || filepath.IsAbs(source) {
+		timetable, warnings, err := jobfile.LoadTimetable(source)
+		for _, w := range warnings {
+			w.Message = "warning: " + w.Message
+			fmt.Fprintln(p.err, w.Format(p.errStyle().Color))
+		}
+		return timetable, err
+	}
+	err = p.withSession(ctx, func(s *session) error {
+		status, err := s.Schedule(ctx, source)
+		if status.GetSchedule().GetPaused() {
+			fmt.Fprintf(p.err, "%s is paused: these runs need `volley schedule resume %[1]s`\n", source)
+		}
+		timetable = status.GetSchedule().GetTimetable()
+		return err
+	})
+	return timetable, err
+}
+
+// listRuns returns at least one run. The remark says why there are fewer than asked for, or warns of the calendar's end.
+func (p *schedulePreview) listRuns(timetable *calendar.Timetable, after time.Time) (runs []calendar.Run, remark string, err error) {
+	warning, err := timetable.Check(after)
+	if err != nil {
+		return nil, "", err
+	}
+	if warning != "" {
+		remark = "warning: " + warning
+	}
+	for range p.count {
+		run, err := timetable.Next(after)
+		if errors.Is(err, calendar.ErrEnded) {
+			return runs, cmp.Or(remark, "no runs after these"), nil
+		} else if err != nil {
+			return runs, fmt.Sprintf("warning: no runs after these: %v", err), nil
+		}
+		runs, after = append(runs, run), run.Time
+	}
+	return runs, remark, nil
+}
+
+func (p *schedulePreview) writeTable(runs []calendar.Run, timetable *calendar.Timetable) error {
+	p.printf("%s\n", render.Clean(timetable.String()))
+	table := render.Table{Header: []string{"TIME", "DAY", "REASON"}, Style: p.outStyle()}
+	for _, run := range runs {
+		table.Add(run.Time.Format("Mon 2006-01-02 15:04:05 MST"), run.Day.String(), render.Clean(run.Reason))
+	}
+	return table.Write(p.out)
+}
+
+func (p *schedulePreview) writeObjects(runs []calendar.Run, format render.Format) error {
+	array := render.NewArray(p.out, format)
+	for _, run := range runs {
+		err := array.Add(render.Object{
+			{Name: "time", Value: run.Time.Format(time.RFC3339Nano)},
+			{Name: "zone", Value: run.Time.Location().String()},
+			{Name: "day", Value: run.Day.String()},
+			{Name: "reason", Value: run.Reason},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return array.Close()
+}
