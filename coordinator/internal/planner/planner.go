@@ -252,6 +252,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 			jobs, facts = append(jobs, e), append(facts, e.facts)
 		}
 		addDependents(st, who, facts)
+		addOtherSteps(st, who, now.facts, facts)
 	}); err != nil || len(jobs) == 0 {
 		return nil, err
 	}

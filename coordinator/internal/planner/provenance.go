@@ -125,6 +125,7 @@ func CompleteProvenance(ctx context.Context, eng request.Engine, spec *volleyv1.
 			}
 		}
 		addDependents(st, who, earlier)
+		addOtherSteps(st, who, now, earlier)
 	}); err != nil {
 		return err
 	}

@@ -12,6 +12,9 @@
 //     write. Otherwise it may be the user's edit, and counts as a change;
 //   - after it ended: a change.
 //
+// The paths of all steps of a flow are recorded when the flow is loaded. What a step before the job has written since
+// was there when the job began; what any other step has written counts like the job's own writing.
+//
 // Times also judge the jobs of clients that recorded nothing. They need the clocks of coordinator and
 // file server to agree; where they do not, a job's own writing counts as a change.
 //

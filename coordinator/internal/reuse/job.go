@@ -33,10 +33,19 @@ type Job struct {
 	// Dependents are the jobs that depend on it, directly or not. What they write came after its results,
 	// and is no more its input than what it writes itself.
 	Dependents []*Job
+	// Steps is the same for all jobs of one comparison.
+	Steps OtherSteps
 
 	// recordedPaths sets these.
 	paths  map[string]*volleyv1.WatchedPath
 	inputs map[string]*volleyv1.Input
+}
+
+// OtherSteps are the jobs that have run for the other steps of a job's flow, in any of its runs. They only explain
+// changes of paths: whether their results matter is the flow's business.
+type OtherSteps struct {
+	// Before are of the steps that it follows, which may write its input. What the Rest write is not its input.
+	Before, Rest []Dependency
 }
 
 // Dependency is a job, or a task of it, on whose results another depends.
@@ -54,6 +63,8 @@ type Dependency struct {
 	Digest []byte
 	// Started and Stopped are those of that job. CompleteAt is when the last of the results was produced.
 	Started, Stopped, CompleteAt int64
+	// Created is set for OtherSteps.
+	Created int64
 }
 
 const (
@@ -104,20 +115,46 @@ func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
 // MayBeWrittenByDependency reports whether a dependency may write a path of the job after its state was recorded.
 func (j *Job) MayBeWrittenByDependency(path string) bool {
 	abs := provenance.AbsolutePath(j.Spec, path)
-	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
+	return slices.ContainsFunc(slices.Concat(j.Dependencies, j.Steps.Before), func(d Dependency) bool {
 		if d.CompleteAt <= j.Spec.GetProvenance().GetWatchedAt() {
 			return false
 		}
 		p, written := d.Spec.GetProvenance(), d.Spec.GetWorkdir() != "" && provenance.IsWithin(abs, d.Spec.GetWorkdir())
 		for _, w := range p.GetWatched() {
 			named := provenance.AbsolutePath(d.Spec, w.GetPath())
-			if provenance.Ignores([]string{named}, abs) && (w.GetMayWrite() || len(w.GetDigest()) == 0 || slices.Contains(p.GetOutputs(), w.GetPath())) {
+			if provenance.Ignores([]string{named}, abs) && looksLikeOutput(p, w) {
 				return true
 			}
 			written = written && named != abs
 		}
 		return written
 	})
+}
+
+// looksLikeOutput reports whether a job more likely writes one of its watched paths than reads it.
+func looksLikeOutput(p *volleyv1.Provenance, w *volleyv1.WatchedPath) bool {
+	return w.GetMayWrite() || len(w.GetDigest()) == 0 || slices.Contains(p.GetOutputs(), w.GetPath())
+}
+
+// otherStepHasWritten reports whether the last change of a path was while another step ran that writes to it, above
+// it or in it. A step before the job counts only if both write there, as to a common log.
+func (j *Job) otherStepHasWritten(w *volleyv1.WatchedPath) bool {
+	abs, at := provenance.AbsolutePath(j.Spec, w.GetPath()), w.GetChangedAt()
+	hasWritten := func(d Dependency) bool {
+		p := d.Spec.GetProvenance()
+		return d.wasRunning(at) && slices.ContainsFunc(p.GetWatched(), func(named *volleyv1.WatchedPath) bool {
+			return looksLikeOutput(p, named) && overlap(abs, provenance.AbsolutePath(d.Spec, named.GetPath()))
+		})
+	}
+	if slices.ContainsFunc(j.Steps.Before, hasWritten) {
+		return w.GetMayWrite()
+	}
+	return slices.ContainsFunc(j.Steps.Rest, hasWritten)
+}
+
+// overlap reports whether one of two absolute paths or globs is the other, or lies in it.
+func overlap(a, b string) bool {
+	return provenance.Ignores([]string{a}, b) || provenance.Ignores([]string{b}, a)
 }
 
 // dependentHasMade is hasMade for the job's dependents that name the path.
@@ -136,20 +173,25 @@ func (j *Job) dependentHasWritten(w *volleyv1.WatchedPath) bool {
 // dependencyMayHaveWritten reports whether a dependency that names a path, or works in it, was running at that time.
 func (j *Job) dependencyMayHaveWritten(path string, at int64) bool {
 	abs := provenance.AbsolutePath(j.Spec, path)
-	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.MayHaveWritten(abs, at) })
+	mayHaveWritten := func(d Dependency) bool { return d.MayHaveWritten(abs, at) }
+	return slices.ContainsFunc(j.Dependencies, mayHaveWritten) || at <= j.Created && slices.ContainsFunc(j.Steps.Before, mayHaveWritten)
+}
+
+// wasRunning is Job.wasRunning.
+func (d Dependency) wasRunning(at int64) bool {
+	return max(d.Started-startLagMS, d.Created-fileClockTickMS) <= at && at <= d.Stopped
 }
 
 // MayHaveWritten reports whether the job names an absolute path or glob, or works in it, and was running at that time.
 func (d Dependency) MayHaveWritten(abs string, at int64) bool {
-	if d.Spec == nil || at < d.Started-startLagMS || at > d.Stopped {
+	if d.Spec == nil || !d.wasRunning(at) {
 		return false
 	}
 	if dir := d.Spec.GetWorkdir(); dir != "" && provenance.IsWithin(abs, dir) {
 		return true
 	}
 	return slices.ContainsFunc(d.Spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
-		named := provenance.AbsolutePath(d.Spec, w.GetPath())
-		return provenance.Ignores([]string{named}, abs) || provenance.Ignores([]string{abs}, named)
+		return overlap(abs, provenance.AbsolutePath(d.Spec, w.GetPath()))
 	})
 }
 

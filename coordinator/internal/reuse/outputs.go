@@ -107,7 +107,7 @@ func anyMayHaveWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {
 }
 
 func anyDependentHasWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {
-	return slices.ContainsFunc(jobs, func(j *Job) bool { return j.dependentHasWritten(w) })
+	return slices.ContainsFunc(jobs, func(j *Job) bool { return j.dependentHasWritten(w) }) || len(jobs) > 0 && jobs[0].otherStepHasWritten(w)
 }
 
 func watchHint(w *volleyv1.WatchedPath, what string) string {
