@@ -35,6 +35,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/notifications.md", 2, 4},
 		{"docs/calendars.md", 3, 2},
 		{"docs/limits.md", 1, 9},
+		{"docs/schedules.md", 1, 4},
 		{"docs/sharing.md", 0, 8},
 		{"docs/troubleshooting.md", 1, 7},
 		{"docs/checkpoints.md", 1, 2},
