@@ -177,6 +177,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 test-long: test-programs ## Run the tests with all their seeds and at full size
 	VOLLEY_TEST_LONG=1 GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test RAPID_CHECKS=100 TIMEOUT=60m
 	$(LONG_TEST) ./test/e2e -run 'TestManyTasks|TestReuseEqualsFresh|TestGrow' -args -crawl-pages 5000 -many-tasks 10000 -reuse-seeds 20
+	$(LONG_TEST) ./test/e2e -run TestSchedulesAndFlowsSurviveKills -v -args -schedules 1000 -schedules-for 2m
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
