@@ -131,6 +131,10 @@ func sharingSeed(f *testing.F, s *State) []byte {
 		}}})
 	}
 	holder := grant(submit("bob", 1, &volleyv1.JobSpec{}), 1, 0)
+	add(putSchedule("ann", "s", "* * * * *"))
+	add(&journalv1.Entry{Op: &journalv1.Entry_ScheduleChange{ScheduleChange: &journalv1.ScheduleChange{
+		User: "ann", Name: "s", Revision: s.Now(), Runs: []*volleyv1.ScheduleRun{{Time: s.Now() + 1, Outcome: volleyv1.RunOutcome_RUN_OUTCOME_QUEUED}},
+	}}})
 	grant(submit("bob", 1, &volleyv1.JobSpec{}), 1, holder)
 	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 		NodeId: "shared", Epoch: 1, Session: worker.Session,
