@@ -43,6 +43,10 @@ Exit status: 2 if the schedule is invalid, never fires, or its calendar has run 
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return p.run(cmd.Context(), args[0]) },
 	}
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names, _ := remoteCompleter(a, 1, offerSchedules)(cmd, args, prefix)
+		return names, cobra.ShellCompDirectiveDefault // files if no name fits
+	}
 	cmd.Flags().IntVarP(&p.count, "count", "n", 20, "`number` of runs to show")
 	cmd.Flags().StringVar(&p.from, "from", "", "begin at this date or `time`, such as \"2027-04-01 09:00\" in the schedule's zone (default now)")
 	a.outputFlag(cmd, "table", "table, json or yaml")
