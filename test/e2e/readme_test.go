@@ -24,7 +24,7 @@ func TestDocuments(t *testing.T) {
 		path            string
 		files, commands int // at least
 	}{
-		{"README.md", 2, 2},
+		{"README.md", 3, 3},
 		{"docs/tutorial.md", 10, 29},
 		{"docs/steering.md", 1, 2},
 		{"docs/jobfile.md", 4, 6},
