@@ -247,8 +247,8 @@ var jobCalls = map[string]jobCall{
 	"DeleteJobs": {changes, false, func(id string) proto.Message { return &volleyv1.DeleteJobsRequest{JobIds: []string{id}} }},
 }
 
-// indirectCalls reach jobs by names, keys and digests: see TestSideDoors, and TestOutputsOfOthers in test/e2e.
-var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob GetBlob ReadOutput`)
+// indirectCalls reach jobs by names, keys and digests: see TestSideDoors, TestFlowsOfOthers, and TestOutputsOfOthers in test/e2e.
+var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob GetBlob ReadOutput GetFlow SendFlowEvent`)
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`

@@ -66,6 +66,7 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(grown)
+	f.Add(flowSeed(f, s.jobs.nextID))
 	f.Add(sharingSeed(f, s))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, from := range []string{"snapshot.v1", "cluster-snapshot.v6"} {

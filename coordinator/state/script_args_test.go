@@ -123,6 +123,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 	switch cmd {
 	case "submit":
 		return &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: a.submit()}}
+	case "flow", "step":
+		return flowEntry(a, cmd)
 	case "hello":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: a.hello(s)}}}
 	case "grant":

@@ -195,6 +195,14 @@ var layers = []layer{
 		reason: "it decides firings, and submits their jobs through an interface",
 	},
 	{
+		folder: "coordinator/internal/flows",
+		allow: []string{
+			"proto", "sharding", "internal", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
+		},
+		reason: "it decides on steps, and submits their jobs through an interface",
+	},
+	{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
 			"proto", "sharding", "internal", "coordinator/state", "coordinator/engine",
@@ -216,7 +224,7 @@ var layers = []layer{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/schedules",
+			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules",
 			"coordinator/internal/livehistory",
 			"coordinator/auth",
 		},

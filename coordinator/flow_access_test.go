@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package coordinator
+
+import (
+	"fmt"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func TestFlowsOfOthers(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	id := l.owner.submit(&volleyv1.JobSpec{Name: "f", Flow: &volleyv1.Flow{Steps: []*volleyv1.FlowStep{
+		{Name: "a", After: "event.go and event." + canary, Spec: &volleyv1.JobSpec{Name: "f.a", Run: canary}},
+	}}})
+	for _, c := range l.everybody() {
+		service := volleyv1.NewFlowServiceClient(c.conn)
+		shown, _ := service.GetFlow(limit(t), &volleyv1.GetFlowRequest{JobId: id})
+		explained, _ := c.jobs().ExplainJob(limit(t), &volleyv1.ExplainJobRequest{JobId: id})
+		described, _ := c.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{id}, WithSpec: true})
+		for _, response := range []fmt.Stringer{shown, explained, described} {
+			if hasCanary(response.String()) != c.mayRead {
+				t.Errorf("%s gets %T %v", c, response, response)
+			}
+		}
+		if _, err := service.SendFlowEvent(limit(t), &volleyv1.SendFlowEventRequest{JobId: id, Event: "go"}); (err == nil) != c.mayChange {
+			t.Errorf("an event from %s: %v", c, err)
+		}
+	}
+}
