@@ -136,7 +136,8 @@ func (t *OutboxTable) distributeEvent(e *Event, j *Job) {
 		switch {
 		case b.wantsAsOnAws(e, j):
 			b.enqueue(t.occurrenceOf(e, j), t.step)
-		case ofTask && j.Spec.GetFlow() != nil:
+		case ofTask && j.IsFlow() && e.From() != stateRunning && e.To() == stateSucceeded: // the step was skipped
+		case ofTask && j.IsFlow():
 			t.enqueueSteps(b, *e, j)
 		case !ofTask && j.Spec.GetStepOf() != nil: // one try of a step, whose outcome is an event of its flow
 		case ofTask && e.From() == stateSubmitted: // it has not run: its result is reused, or its dependency has failed
@@ -159,6 +160,9 @@ func (t *OutboxTable) enqueueSteps(b *Outbox, e Event, flow *Job) {
 	occurrenceType, all := "step."+changeOf(&e), e.Tasks
 	for i := all.First; i < all.End(); i++ {
 		if run := flow.flow.Steps[i]; run.GetKept() || run.GetState() == stepSkipped {
+			continue
+		}
+		if flow.flow.Steps[i].GetKept() {
 			continue
 		}
 		step := flow.Spec.GetFlow().GetSteps()[i]

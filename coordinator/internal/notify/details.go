@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
-	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -49,8 +49,7 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 	if hasEnded && r.Index == nil {
 		addTotals(r, job)
 	}
-	mask, err := newMask(cfg.Secrets, spec)
-	if err != nil || r.change() == "cancelled" {
+	if r.change() == "cancelled" {
 		return
 	}
 	// With the owner's rights: the cause may be a job that is hidden from them.
@@ -59,10 +58,16 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 	if i := slices.IndexFunc(spec.GetFlow().GetSteps(), func(s *volleyv1.FlowStep) bool { return s.GetName() == r.Name }); i >= 0 {
 		target = fmt.Sprintf("%s:%d", r.JobID, i)
 	}
+	var explanation *volleyv1.ExplainJobResponse
 	if !r.isGoodNews() {
-		explanation, _ := cfg.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: target})
-		target = addExplanation(r, target, explanation, job, mask)
+		explanation, _ = cfg.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: target})
 	}
+	mask, err := newMask(ctx, cfg, spec, explanation.GetCause())
+	if err != nil {
+		return
+	}
+	r.Reason = mask.Replace(r.Reason)
+	target = addExplanation(r, target, explanation, job, mask)
 	if hasEnded && (!r.isGoodNews() || job.GetSize() == 1 || r.Count == 1) {
 		r.LastOutput = readLastLine(ctx, cfg, target, r.isGoodNews(), mask)
 	}
@@ -77,7 +82,7 @@ func addTotals(r *report, job *volleyv1.Job) {
 		r.Best = &bestTask{Metric: cleanLine(job.GetMetric().GetName()), Value: best.GetValue(), Index: best.GetIndex()}
 	}
 	if job.GetFlow() { // its tasks are steps, which may be skipped or allowed to fail
-		r.Counts, r.Reason = nil, ""
+		r.Counts = nil
 	}
 }
 
@@ -88,12 +93,10 @@ func addExplanation(r *report, target string, x *volleyv1.ExplainJobResponse, jo
 	}
 	if cause := x.GetCause(); cause != nil {
 		r.Cause = cleanLine(mask.Replace(render.Cause(cause)))
-		if job.GetFlow() {
-			target, x = cause.GetJobId(), cause.GetExplanation()
-		}
+		target, x = cause.GetJobId(), cause.GetExplanation()
 	}
 	groups := x.GetFailures()
-	if r.Why == "" {
+	if r.Why == "" && r.Cause == "" {
 		for _, g := range groups[:min(len(groups), maxFailureGroups)] {
 			failure := cleanLine(mask.Replace(why.Full(g.ExitCode, g.GetReason(), g.GetStatusReason())))
 			if r.Counts != nil {
@@ -125,15 +128,23 @@ func readLastLine(ctx context.Context, cfg *Config, task string, succeeded bool,
 	return ""
 }
 
-// newMask returns a replacer for each line of the secrets of a job and its steps.
-func newMask(keeper *secret.Keeper, spec *volleyv1.JobSpec) (*strings.Replacer, error) {
+// newMask returns a replacer for each line of the secrets of a job, of its steps, and of its cause, which may be nil.
+func newMask(ctx context.Context, cfg *Config, spec *volleyv1.JobSpec, cause *volleyv1.RootCause) (*strings.Replacer, error) {
 	secrets := slices.Clone(spec.GetSecrets())
+	if cause != nil {
+		err := request.ViewJob(ctx, cfg.Engine, cause.GetJobId(), func(_ *state.State, j *state.Job, _ *uint64) {
+			secrets = append(secrets, j.Spec.GetSecrets()...)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, step := range spec.GetFlow().GetSteps() {
 		secrets = append(secrets, step.GetSpec().GetSecrets()...)
 	}
 	var lines, pairs []string
 	for _, s := range secrets {
-		value, err := keeper.Open(s.GetName(), s.GetSealed())
+		value, err := cfg.Secrets.Open(s.GetName(), s.GetSealed())
 		if err != nil {
 			return nil, err
 		}

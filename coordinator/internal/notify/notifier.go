@@ -23,8 +23,8 @@ import (
 const (
 	// messageInterval is the pause after a message: Slack takes one a second.
 	messageInterval = time.Second
-	// The pause after a failed try doubles from minBackoff to maxBackoff. A receiver may ask for up to maxRetryAfter.
-	minBackoff, maxBackoff, maxRetryAfter = time.Second, 10 * time.Minute, 24 * time.Hour
+	// The pause after a failed try doubles from minBackoff to maxBackoff.
+	minBackoff, maxBackoff = time.Second, 10 * time.Minute
 	// giveUpAfter ends the tries of a message, which may be the only one that the receiver fails on.
 	giveUpAfter = 72 * time.Hour
 )
@@ -86,7 +86,7 @@ func (a *attempts) recordTry(err error, interval time.Duration) (settled bool) {
 		return true
 	default:
 		a.backoff = min(max(2*a.backoff, minBackoff), maxBackoff)
-		a.notBefore = now.Add(max(a.backoff, min(refusal.RetryAfter, maxRetryAfter)))
+		a.notBefore = now.Add(max(a.backoff, refusal.RetryAfter))
 	}
 	return false
 }

@@ -72,7 +72,7 @@ func newReport(id string, o *journalv1.Occurrence) *report {
 		JobID: e.JobId, JobName: e.JobName, User: e.User, Queue: e.Queue, Index: e.Index, Count: e.Count, Counts: e.Counts,
 		Attempt: e.Attempt, Node: e.Node, ExitCode: e.ExitCode,
 	}
-	if e.State == volleyv1.JobState_JOB_STATE_FAILED {
+	if e.State == volleyv1.JobState_JOB_STATE_FAILED && r.Name == "" { // the reason of a step may quote its output
 		r.Reason = cmp.Or(r.Reason, cleanLine(why.Full(e.ExitCode, "", e.StatusReason)))
 	}
 	if len(o.GetFolded()) > 0 {
