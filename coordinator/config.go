@@ -72,6 +72,8 @@ type Config struct {
 	HoldSchedules bool
 	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
 	LeaveNotifications bool
+	// NotifyDir is where the commands of receivers run. Empty: in the working directory.
+	NotifyDir string
 	// WorkerLease, ReconnectGrace, ProbeGrace, ReturnGrace, KeepAge and KeepJobs:
 	// see engine.Options.
 	WorkerLease    time.Duration

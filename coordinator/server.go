@@ -232,7 +232,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		s.portMux.revocations.Store(s.auth.Revocations)
 	}
 	a.Engine, a.Events = s.engine, e.Events
-	a.LeaveNotifications, a.Log = c.LeaveNotifications, c.Logger
+	a.LeaveNotifications, a.NotifyDir, a.Log = c.LeaveNotifications, c.NotifyDir, c.Logger
 	a.LeadingSince = s.engine.LeadingSince
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore

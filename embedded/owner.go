@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc"
@@ -49,6 +50,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	srv, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
+		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	})
 	if err != nil {

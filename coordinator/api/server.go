@@ -104,6 +104,8 @@ type Config struct {
 	HoldSchedules bool
 	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
 	LeaveNotifications bool
+	// NotifyDir is where the commands of receivers run. Empty: in the working directory.
+	NotifyDir string
 	// AwsBodies makes the notifications in the format "aws".
 	AwsBodies notify.AwsBodies
 	// Log may be nil.
@@ -218,7 +220,7 @@ func New(c Config) *Server {
 	s.drivers = append(s.drivers, flows.NewDriver(s.jobs.flows))
 	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
 	s.Notifier = notify.New(notify.Config{
-		Engine: c.Engine, Send: channel.Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
+		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
 	s.drivers = append(s.drivers, s.Notifier)

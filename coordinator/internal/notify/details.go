@@ -95,6 +95,9 @@ func addExplanation(r *report, target string, x *volleyv1.ExplainJobResponse, jo
 		r.Cause = cleanLine(mask.Replace(render.Cause(cause)))
 		target, x = cause.GetJobId(), cause.GetExplanation()
 	}
+	if r.change() == "failed" { // the report has the last output, and a command
+		r.Remedy = ""
+	}
 	groups := x.GetFailures()
 	if r.Why == "" && r.Cause == "" {
 		for _, g := range groups[:min(len(groups), maxFailureGroups)] {

@@ -159,7 +159,8 @@ func (r *report) describe() string {
 			lines = append(lines, label+": "+render.Clean(value))
 		}
 	}
-	if len(r.Failures) == 0 || r.occurrence.GetEvent().GetCancelled() {
+	isExplained := r.change() == "failed" && (len(r.Failures) > 0 || r.Why != "")
+	if !isExplained || r.occurrence.GetEvent().GetCancelled() {
 		addLine("Reason", r.Reason)
 	}
 	addLine("Cancelled by", r.CancelledBy)
@@ -175,7 +176,7 @@ func (r *report) describe() string {
 		addLine("Attempts", render.Count(int(r.Attempt)))
 	}
 	addLine("Why", r.Why)
-	addLine("Cause", r.Cause)
+	addLine("Cause", strings.TrimPrefix(r.Cause, "the cause is "))
 	addLine("Remedy", r.Remedy)
 	addLine("Last output", r.LastOutput)
 	if b := r.Best; b != nil {

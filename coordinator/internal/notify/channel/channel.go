@@ -44,9 +44,20 @@ func Check(c *volleyv1.Channel) error {
 
 // Send tries once to deliver n. It returns nil when the receiver has accepted it.
 func Send(ctx context.Context, c *volleyv1.Channel, n *volleyv1.Notification) error {
+	return Workdir("").Send(ctx, c, n)
+}
+
+// Workdir is where commands run. Empty: in that of the process.
+type Workdir string
+
+// Send is the package's Send, with a command running in dir.
+func (dir Workdir) Send(ctx context.Context, c *volleyv1.Channel, n *volleyv1.Notification) error {
 	s, err := newSender(c)
 	if err != nil {
 		return err
+	}
+	if command, ok := s.(*commandSender); ok {
+		command.dir = string(dir)
 	}
 	m, err := newMessage(n, FormatOf(c))
 	if err != nil {

@@ -27,13 +27,13 @@ var inheritedVariables = []string{
 	"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR",
 }
 
-type commandSender struct{ shellLine string }
+type commandSender struct{ shellLine, dir string }
 
 func newCommandSender(c *volleyv1.CommandChannel) (sender, error) {
 	if strings.TrimSpace(c.GetRun()) == "" || strings.ContainsRune(c.GetRun(), 0) {
 		return nil, errors.New("command: want a shell line")
 	}
-	return commandSender{c.GetRun()}, nil
+	return &commandSender{shellLine: c.GetRun()}, nil
 }
 
 func (s commandSender) send(ctx context.Context, m *message) error {
@@ -42,7 +42,7 @@ func (s commandSender) send(ctx context.Context, m *message) error {
 	cmd.Env, cmd.Stdin, cmd.Stderr = commandEnvironment(m), strings.NewReader(m.body), &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = pipeGrace
+	cmd.Dir, cmd.WaitDelay = s.dir, pipeGrace
 	err := cmd.Run()
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
