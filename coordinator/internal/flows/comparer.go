@@ -112,16 +112,18 @@ func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, out
 		change, doubt = c.askPlanner(ctx, n, now, outcome)
 	case sharding.JobIdentity(now) != sharding.JobIdentity(was), now.GetProvenance().GetVersion() != was.GetProvenance().GetVersion():
 		doubt, c.hasFoundChange = "its command or files changed", true
-	case hasSucceeded:
-		doubt = "only if what it reads has changed"
-	case outcome.GetJob() == 0:
+	default:
 		doubt = findChangedFile(now, was)
+	}
+	isEdited := doubt != "" && isDeferred
+	if hasSucceeded && isDeferred {
+		doubt = cmp.Or(doubt, "only if what it reads has changed")
 	}
 	if hasSucceeded && (!proto.Equal(now.GetResults(), was.GetResults()) || now.GetOutputs().GetTo() != was.GetOutputs().GetTo()) {
 		doubt = "its results go elsewhere"
 	}
 	c.hasFoundChange = c.hasFoundChange || change != ""
-	difference := flow.Difference{Reason: cmp.Or(change, doubt)}
+	difference := flow.Difference{Reason: cmp.Or(change, doubt), IsEdited: isEdited}
 	if change == "" && doubt != "" && hasSucceeded {
 		c.err = cmp.Or(c.err, request.ViewJobByNumber(ctx, c.Engine, outcome.GetJob(), func(st *state.State, j *state.Job) {
 			difference.Results = planner.IdentifyResults(st, j.ID)

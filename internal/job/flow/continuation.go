@@ -53,6 +53,8 @@ type Difference struct {
 	Reason string
 	// Results is set if only a submit of the step can tell whether its earlier results, which these identify, still count.
 	Results []byte
+	// IsEdited says, with Results, that the step itself differs, so that earlier events were not sent for it.
+	IsEdited bool
 }
 
 // continuation plans the beginning of a run, each step after those that it follows.
@@ -98,7 +100,7 @@ func (c *continuation) planStep(i int) (next *journalv1.StepRun, reason string) 
 	if difference.Results == nil {
 		reason = difference.Reason
 	}
-	c.changed[i] = reason != "" || s.followsAny(c.changed) || s.followsAny(c.forced)
+	c.changed[i] = reason != "" || difference.IsEdited || s.followsAny(c.changed) || s.followsAny(c.forced)
 	reason = cmp.Or(reason, c.findReasonToRun(i, old))
 	next = &journalv1.StepRun{State: Waiting, MadeUpBy: s.madeUpBy, Series: old.GetSeries(), Forced: c.forced[i], Fresh: c.IsFresh || c.forced[i] || old.GetFresh()}
 	if c.forced[i] || s.NoReuse && c.Compare != nil || s.followsAny(c.runs) && !s.isMap() {

@@ -224,7 +224,7 @@ func (d *decider) timeOf(i int, clock string) int64 {
 // checkLateness goes by the recorded times, so it also finds a step that was late while there was no leader.
 func (d *decider) checkLateness(i int) {
 	written, s := d.Graph.steps[i], d.steps[i]
-	if !written.mayBeLate() || d.Unchanged[s.GetJob()] {
+	if mayBeKept := len(s.GetEarlierResults()) > 0 && s.GetStartedAt() == 0; mayBeKept || !written.mayBeLate() {
 		return
 	}
 	check := func(deadline, happenedAt int64, reason string) {

@@ -178,6 +178,27 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+// TestStepInDoubt continues a run with a step, such as a map, whose job alone can tell whether it has changed.
+func TestStepInDoubt(t *testing.T) {
+	t.Parallel()
+	f := parseFlow(t, `label |  | late_end: "01:00"`, "ship | label and event.approved")
+	g, _ := Compile(f)
+	earlier := &Run{Graph: g, State: &journalv1.FlowRun{Events: []string{"approved"}, Steps: []*journalv1.StepRun{{State: Succeeded, Job: 2, Tries: 1}, {State: Failed, Job: 3, Tries: 1}}}}
+	for _, c := range []struct{ isEdited, isUnchanged, ships bool }{{false, true, true}, {false, false, false}, {true, true, false}} {
+		begun, _ := g.Begin(Beginning{Choice: f, Earlier: earlier, Resumes: true, Compare: func(i int, _ *journalv1.StepRun) Difference {
+			return []Difference{{Reason: "in doubt", Results: []byte("r"), IsEdited: c.isEdited}, {}}[i]
+		}})
+		run := Run{Graph: g, State: begun, Unchanged: map[uint64]bool{5: c.isUnchanged}}
+		if due := run.Decide(tokyoNoon); len(due.Changes) > 0 || len(due.Starts) != 1 {
+			t.Errorf("%+v: it should start without being late: %v", c, due)
+		}
+		begun.Steps[0].State, begun.Steps[0].Job, begun.Steps[0].Tries = Succeeded, 5, 1
+		if due := run.Decide(tokyoNoon); (len(due.Starts) > 0) != c.ships {
+			t.Errorf("%+v: %v", c, due)
+		}
+	}
+}
+
 // FuzzCondition: what Check accepts can be decided, and a reason can be journaled.
 func FuzzCondition(f *testing.F) {
 	for _, seed := range []string{"ok and not (bad.exit in [1, 2])", `ok["rows"] > 1e-4 ? ok : bad`, "$env or (ok).rows", "`ok` == ok.word"} {
