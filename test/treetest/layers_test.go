@@ -39,6 +39,8 @@ var layers = []layer{
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
+	{folder: "internal/job/binding", allow: []string{"proto", "sharding", "internal", "internal/job/definition"}, reason: "pure: a stored spec and values in, a JobSpec out"},
+	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/binding"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/job/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
@@ -52,7 +54,7 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -158,7 +160,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"proto", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -191,16 +193,8 @@ var layers = []layer{
 	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
 	{
 		folder: "coordinator/internal/schedules",
-		allow:  []string{"proto", "internal", "coordinator/state", "coordinator/internal/request", "coordinator/internal/reconcile"},
+		allow:  []string{"proto", "internal", "internal/job/binding", "coordinator/state", "coordinator/internal/request", "coordinator/internal/reconcile"},
 		reason: "it decides firings, and submits their jobs through an interface",
-	},
-	{
-		folder: "coordinator/internal/flows",
-		allow: []string{
-			"proto", "sharding", "internal", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
-			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
-		},
-		reason: "it decides on steps, and submits their jobs through an interface",
 	},
 	{
 		folder: "coordinator/internal/earlystop",
@@ -219,10 +213,18 @@ var layers = []layer{
 		reason: "it completes a submit that was checked, and serves no call",
 	},
 	{
+		folder: "coordinator/internal/flows",
+		allow: []string{
+			"proto", "sharding", "internal", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
+		},
+		reason: "it decides on steps, and submits their jobs through an interface",
+	},
+	{
 		folder: "coordinator/api",
 		allow: []string{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
-			"proto", "sharding", "internal", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
+			"proto", "sharding", "internal", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules",
 			"coordinator/internal/livehistory",
