@@ -123,6 +123,7 @@ func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, o
 	if err != nil {
 		return nil, err
 	}
+	var steps []*volleyv1.Job // last, since most go with their flow
 	before := time.Now().Add(-olderThan).UnixMilli()
 	for j, err := range s.List(ctx, req) {
 		if err != nil {
@@ -131,9 +132,13 @@ func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, o
 		if !client.Terminal(j.State) || j.StoppedAt > before || !isOwnJob(me, j) && !isOperator(me) {
 			continue
 		}
-		jobs = append(jobs, j)
+		if j.GetFlowId() != "" {
+			steps = append(steps, j)
+		} else {
+			jobs = append(jobs, j)
+		}
 	}
-	return jobs, nil
+	return append(jobs, steps...), nil
 }
 
 // deleteBatch is how many jobs one call deletes.
