@@ -203,7 +203,7 @@ func (w *globWalk) find(dir, over string, patterns []string) error {
 		case w.ctx.Err() != nil:
 			return fmt.Errorf("list files: %w", context.Cause(w.ctx))
 		case root == w.failed && errors.Is(err, fs.ErrNotExist):
-			return errAt("map.over", over, "no such directory: %s%s", root, missingHint(root))
+			return &Error{Path: "map.over", Value: over, Msg: "no such directory: " + root + missingHint(root), Offset: -1, NoRecords: true}
 		default:
 			return &Error{Path: "map.over", Value: over, Msg: "cannot be listed", Err: err, Offset: -1}
 		}
