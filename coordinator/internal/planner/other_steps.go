@@ -39,7 +39,7 @@ func addOtherSteps(st *state.State, who request.Caller, now *reuse.Job, earlier 
 			}
 			seen[j.ID] = true
 			d := describeDependency(st, j.ID, nil, volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE)
-			d.Created, d.CompleteAt = j.Created, d.Stopped
+			d.Created = j.Created
 			if before[j.Name()] {
 				steps.Before = append(steps.Before, d)
 			} else {

@@ -207,7 +207,7 @@ func (c *comparer) isUnchanged(j *Job, is *volleyv1.WatchedPath, v *Verdict) boo
 		if isOwnWriting && h.state == is && j == c.earlier[0] {
 			v.Hints = append(v.Hints, watchHint(is, fmt.Sprintf("changed while job %d ran, and counts as its output", j.ID)))
 		}
-		isOwnWriting = isOwnWriting || !is.GetAlwaysInput() && anyDependentHasWritten(c.earlier, h.state)
+		isOwnWriting = isOwnWriting || !is.GetAlwaysInput() && anyDependentHasWritten(c.earlier, h.state) || j.otherStepHasWritten(h.state)
 		h.next, h.nextIsCurrent = h.state, h.stateIsCurrent
 		h.stateIsCurrent = isOwnWriting && h.stateIsCurrent || bytes.Equal(was.GetDigest(), is.GetDigest())
 	}

@@ -115,7 +115,10 @@ func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
 // MayBeWrittenByDependency reports whether a dependency may write a path of the job after its state was recorded.
 func (j *Job) MayBeWrittenByDependency(path string) bool {
 	abs := provenance.AbsolutePath(j.Spec, path)
-	return slices.ContainsFunc(slices.Concat(j.Dependencies, j.Steps.Before), func(d Dependency) bool {
+	stepWrites := func(d Dependency) bool {
+		return d.Stopped > j.Spec.GetProvenance().GetWatchedAt() && d.writesTo(abs, false)
+	}
+	return slices.ContainsFunc(j.Steps.Before, stepWrites) || slices.ContainsFunc(j.Dependencies, func(d Dependency) bool {
 		if d.CompleteAt <= j.Spec.GetProvenance().GetWatchedAt() {
 			return false
 		}
@@ -136,20 +139,25 @@ func looksLikeOutput(p *volleyv1.Provenance, w *volleyv1.WatchedPath) bool {
 	return w.GetMayWrite() || len(w.GetDigest()) == 0 || slices.Contains(p.GetOutputs(), w.GetPath())
 }
 
-// otherStepHasWritten reports whether the last change of a path was while another step ran that writes to it, above
-// it or in it. A step before the job counts only if both write there, as to a common log.
+// otherStepHasWritten reports whether the last change of a path was while another step ran that writes to it.
+// A step before the job counts only if both write there, as to a common log.
 func (j *Job) otherStepHasWritten(w *volleyv1.WatchedPath) bool {
 	abs, at := provenance.AbsolutePath(j.Spec, w.GetPath()), w.GetChangedAt()
-	hasWritten := func(d Dependency) bool {
-		p := d.Spec.GetProvenance()
-		return d.wasRunning(at) && slices.ContainsFunc(p.GetWatched(), func(named *volleyv1.WatchedPath) bool {
-			return looksLikeOutput(p, named) && overlap(abs, provenance.AbsolutePath(d.Spec, named.GetPath()))
-		})
-	}
+	hasWritten := func(d Dependency) bool { return d.wasRunning(at) && d.writesTo(abs, w.GetAlwaysInput()) }
 	if slices.ContainsFunc(j.Steps.Before, hasWritten) {
 		return w.GetMayWrite()
 	}
 	return slices.ContainsFunc(j.Steps.Rest, hasWritten)
+}
+
+// writesTo reports whether the job seems to write to a path or, unless exactly is set, above it or in it.
+func (d Dependency) writesTo(abs string, exactly bool) bool {
+	p := d.Spec.GetProvenance()
+	return slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool {
+		named := provenance.AbsolutePath(d.Spec, w.GetPath())
+		matches, _ := filepath.Match(named, abs) // a path need not be a valid pattern
+		return looksLikeOutput(p, w) && (matches || !exactly && overlap(abs, named))
+	})
 }
 
 // overlap reports whether one of two absolute paths or globs is the other, or lies in it.

@@ -85,6 +85,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_JOB_ID, VOLLEY_JOB_NAME, VOLLEY_SIZE", doc: "Number and name of the job, and how many tasks it has."},
 		{key: "VOLLEY_INDEX, VOLLEY_ATTEMPT", doc: "Index from 0, attempt from 1."},
 		{key: "VOLLEY_PARAMS, VOLLEY_PARAM_NAME", doc: "Parameters or fields of the record: all as a JSON object, and one by one."},
+		{key: "VOLLEY_DAY", doc: "In flows and schedules: the business day, YYYY-MM-DD. Unlike `{day}`, it does not make a map run its records again."},
 		{key: "VOLLEY_SUBMIT_DIR, VOLLEY_WORKDIR", doc: "Directory of the job file, and of the task."},
 		{key: "VOLLEY_RESULTS_JSON", doc: "The task's own results.json, also in a workdir that tasks share."},
 		{key: "VOLLEY_SOCKET", doc: "Unix socket for metrics, results, rows, checkpoints, permits and the records of a warm program."},

@@ -68,6 +68,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 			w.addFileTexts(abs, info.Size())
 		}
 	}
+	w.addWritesOfStep()
 	for _, found := range programs.watcher.inPlaceOnly {
 		if known := w.paths[found.Path]; known == nil {
 			w.addPath(found.Path, namedPath{why: found.Why})
@@ -86,6 +87,20 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 		w.watchInput(ctx, items[abs])
 	}
 	return w.listed, ctx.Err()
+}
+
+// addWritesOfStep adds what the programs of a step write in its workdir, so that other steps can tell that from edits.
+func (w *pathWatcher) addWritesOfStep() {
+	if late := w.programs.report.late; late == nil || len(late.steps) == 0 || !w.inPlace {
+		return
+	}
+	for _, log := range w.programs.logs {
+		for _, path := range log.Written() {
+			if w.paths[path] == nil && !strings.Contains(path, "{") {
+				w.addName(project.Name{Text: path, Written: true}, "written by its program", true, nil)
+			}
+		}
+	}
 }
 
 // absolutePath resolves a path of the job file.

@@ -629,3 +629,8 @@ func (l *AccessLog) Produces(path string) bool {
 func (l *AccessLog) Endings() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.endings)), func(ending string) bool { return l.outputPatterns["*"+ending] })
 }
+
+// Written returns the paths that programs were seen to write, in no order.
+func (l *AccessLog) Written() []string {
+	return slices.AppendSeq(slices.Collect(maps.Keys(l.written)), maps.Keys(l.outputPaths))
+}
