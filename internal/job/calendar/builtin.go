@@ -13,12 +13,8 @@ import (
 	"github.com/rickar/cal/v2"
 	"github.com/rickar/cal/v2/at"
 	"github.com/rickar/cal/v2/be"
-	"github.com/rickar/cal/v2/br"
-	"github.com/rickar/cal/v2/ca"
-	"github.com/rickar/cal/v2/ch"
 	"github.com/rickar/cal/v2/cz"
 	"github.com/rickar/cal/v2/de"
-	"github.com/rickar/cal/v2/dk"
 	"github.com/rickar/cal/v2/ecb"
 	"github.com/rickar/cal/v2/es"
 	"github.com/rickar/cal/v2/fi"
@@ -27,52 +23,40 @@ import (
 	"github.com/rickar/cal/v2/ie"
 	"github.com/rickar/cal/v2/it"
 	"github.com/rickar/cal/v2/jp"
-	"github.com/rickar/cal/v2/mx"
-	"github.com/rickar/cal/v2/nl"
 	"github.com/rickar/cal/v2/no"
-	"github.com/rickar/cal/v2/nz"
 	"github.com/rickar/cal/v2/pl"
 	"github.com/rickar/cal/v2/pt"
-	"github.com/rickar/cal/v2/se"
 	"github.com/rickar/cal/v2/us"
-	"github.com/rickar/cal/v2/za"
 )
 
 // firstYear is the first for which the library has Japan's present law.
 const firstYear = 2007
 
+// builtInRules leaves out countries for which the library has regional or wrong days.
 func builtInRules() map[string][]*cal.Holiday {
 	bankHoliday := func(month time.Month, day int) *cal.Holiday {
 		return &cal.Holiday{Name: "Bank holiday", Month: month, Day: day, Func: cal.CalcDayOfMonth}
 	}
+	stateFuneral := bankHoliday(time.September, 19).Clone(&cal.Holiday{StartYear: 2022, EndYear: 2022})
 	japan := append(slices.Clone(jp.Holidays), &cal.Holiday{Name: "Citizens' Holiday", Func: findCitizensHoliday})
 	return map[string][]*cal.Holiday{
 		"jp":      japan,
 		"jp-bank": append(slices.Clone(japan), bankHoliday(time.December, 31), bankHoliday(time.January, 2), bankHoliday(time.January, 3)),
 		"at":      at.Holidays,
 		"be":      be.Holidays,
-		"br":      br.Holidays,
-		"ca":      ca.Holidays,
-		"ch":      ch.Holidays,
 		"cz":      cz.Holidays,
 		"de":      de.Holidays,
-		"dk":      dk.Holidays,
 		"ecb":     ecb.Holidays,
 		"es":      es.Holidays,
 		"fi":      fi.Holidays,
 		"fr":      fr.Holidays,
-		"gb":      gb.Holidays,
+		"gb":      append(slices.Clone(gb.Holidays), stateFuneral),
 		"ie":      ie.Holidays,
 		"it":      it.Holidays,
-		"mx":      mx.Holidays,
-		"nl":      nl.Holidays,
 		"no":      no.Holidays,
-		"nz":      nz.Holidays,
 		"pl":      pl.Holidays,
 		"pt":      pt.Holidays,
-		"se":      se.Holidays,
 		"us":      us.Holidays,
-		"za":      za.Holidays,
 	}
 }
 

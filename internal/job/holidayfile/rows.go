@@ -24,7 +24,7 @@ type row struct {
 }
 
 // dateLikeRE also matches dates that are misspelt, so that they do not pass for a header.
-var dateLikeRE = lazyregexp.New(`^(\pL+[., ]*){0,2}(\d{1,4}[-/. 年]+\d\d?[-/. 月]+\d{1,4}|\d\d?\pL*[-/., ]+(\pL+[-/., ]+)?\d{4}|\d\d?-\pL+-\d\d|\d{8})日?( ?\(\pL+\)|[ T]\d\d?:[\d:.+ APMZ-]+)?$`)
+var dateLikeRE = lazyregexp.New(`^([R令和]|(?i:mon|tue|wed|thu|fri|sat|sun|jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)\pL*(, |[. ]+)){0,2}(\d{1,4}[-/. 年]+\d\d?[-/. 月]+\d{1,4}|\d\d?\pL*[-/., ]+(\pL+[-/., ]+)?\d{4}|\d\d?-\pL+-\d\d|\d{8})日?( ?\(\pL+\)|[ T]\d\d?:[\d:.+ APMZ-]+)?$`)
 
 // dateStartRE matches the beginning of 2026-01-01..03, and 1/1.
 var dateStartRE = lazyregexp.New(`^(\d{4}[-/.年])?\d\d?[-/.月]\d`)
@@ -64,7 +64,7 @@ func toHalfWidth(r rune) rune {
 func splitCSV(content string) []row {
 	var best []row
 	most := 0
-	for _, delimiter := range ",;\t| " {
+	for _, delimiter := range "\t;,| " {
 		r := csv.NewReader(strings.NewReader(content))
 		r.Comma, r.Comment, r.FieldsPerRecord, r.LazyQuotes, r.TrimLeadingSpace = delimiter, '#', -1, true, true
 		var rows []row
