@@ -96,7 +96,9 @@ func Summary(w io.Writer, r Report) error {
 			r.Noun = "task"
 		}
 	}
-	if !j.GetDeferred() {
+	if j.Size == 0 && j.StatusReason != "" {
+		fmt.Fprintf(&b, "  %s\n", render.Clean(j.StatusReason))
+	} else if !j.GetDeferred() {
 		fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
 	}
 	if text := GrowthText(j); text != "" {
