@@ -160,7 +160,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -207,7 +207,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/planner",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/dataset", "coordinator/blob", "coordinator/state",
+			"proto", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
 			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
 		},
 		reason: "it completes a submit that was checked, and serves no call",
@@ -376,7 +376,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "sharding", "internal", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		allow:  []string{"proto", "sharding", "internal", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
