@@ -5,6 +5,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -164,6 +165,11 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	r.Reason += "; " + rest.Reason
 }
 
+// rerunTarget returns the id that `volley rerun` takes for a job: a step runs again only with its flow.
+func rerunTarget(j *state.Job) string {
+	return strconv.FormatUint(cmp.Or(j.Spec.GetStepOf().GetJob(), j.ID), 10)
+}
+
 // fixAdvice says how to run a corrected version of a job.
 func fixAdvice(j *state.Job) string {
 	if j.Spec.GetOrigin().GetDefinition() != "" {
@@ -174,15 +180,15 @@ func fixAdvice(j *state.Job) string {
 
 func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	// rerun uses the files as they were submitted, so a fix needs a new run of the job file.
-	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s --failed`", fixAdvice(j), j.IDString())
+	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s --failed`", fixAdvice(j), rerunTarget(j))
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
-		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", j.IDString())
+		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", rerunTarget(j))
 		return
 	}
 	if task == nil && j.CompanionError() != "" {
 		r.Reason = what + " has failed: " + j.CompanionError()
-		r.Remedy = fmt.Sprintf("remove the cause, then `volley rerun %s`; what is done does not run again", j.IDString())
+		r.Remedy = fmt.Sprintf("remove the cause, then `volley rerun %s`; what is done does not run again", rerunTarget(j))
 		return
 	}
 	if task == nil {

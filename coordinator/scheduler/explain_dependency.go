@@ -49,7 +49,7 @@ func explainFailedDependency(s *state.State, j *state.Job, task *uint64, what st
 	if r.GetState() != volleyv1.JobState_JOB_STATE_FAILED || !j.FailedByDependency(task) {
 		return
 	}
-	rerun := fmt.Sprintf("`volley rerun %s --failed`", j.IDString())
+	rerun := fmt.Sprintf("`volley rerun %s --failed`", rerunTarget(j))
 	failed := failedDependencies(s, j, task)
 	if len(failed) == 0 {
 		r.Reason = what + " has failed: " + why.Plain(why.Dependency) + ", and was run again or deleted since"
