@@ -103,7 +103,7 @@ func printRootCause(ctx context.Context, a *app, s *session, cause *volleyv1.Roo
 		return
 	}
 	e := cause.GetExplanation()
-	fmt.Fprintf(a.out, "\n%s\n", render.Cause(cause))
+	fmt.Fprintf(a.out, "\nthe cause is %s\n", render.Cause(cause))
 	if e.GetState() != volleyv1.JobState_JOB_STATE_FAILED {
 		printIndented(a.out, progress.StartText(e), e.GetRemedy())
 	} else if ref, err := s.Resolve(ctx, cause.GetJobId()); err == nil {

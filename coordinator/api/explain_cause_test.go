@@ -30,7 +30,7 @@ func dependentJob(name string, on ...string) *volleyv1.JobSpec {
 func wantCause(ctx context.Context, t testing.TB, c *cluster, id, want string) *volleyv1.ExplainJobResponse {
 	t.Helper()
 	e, err := c.api.jobs.explainer.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: id})
-	got := strings.TrimPrefix(render.Cause(e.GetCause()), "the cause is ")
+	got := render.Cause(e.GetCause())
 	if err != nil || !strings.HasPrefix(got, want) || want == "" && got != "" {
 		t.Errorf("cause of %s: %q, %v; want %q", id, got, err, want)
 	}

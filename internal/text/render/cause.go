@@ -21,5 +21,5 @@ func Cause(c *volleyv1.RootCause) string {
 	if via != "" {
 		via = " (through " + via + ")"
 	}
-	return Clean(fmt.Sprintf("the cause is %s%s: %s", c.GetName(), via, c.GetExplanation().GetReason()))
+	return Clean(fmt.Sprintf("%s%s: %s", c.GetName(), via, c.GetExplanation().GetReason()))
 }
