@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/charmbracelet/x/ansi"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -338,7 +340,7 @@ func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) s
 	fmt.Fprintf(&b, "%s %s: %s\n", s.Red("failed"), ref, kind)
 	lines := strings.Split(strings.TrimRight(string(stderr), "\n"), "\n")
 	for _, l := range lines[max(0, len(lines)-tailLines):] {
-		if l = strings.TrimRight(render.Clean(l), " "); l != "" {
+		if l = strings.TrimRight(render.Clean(ansi.Strip(l)), " "); l != "" {
 			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)
 		}
 	}

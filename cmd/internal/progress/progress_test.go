@@ -293,7 +293,7 @@ func TestNoticeAndKind(t *testing.T) {
 		}
 	}
 	got := FailureNotice(render.Style{}, client.Ref{ID: "3", Index: 17, Child: true}, "exit code 1", []byte("1\n2\n3\n4\n5\n6\n\x1b[2J7\n\n8\n"))
-	if diff := cmp.Diff("failed 3:17: exit code 1\n  | 4\n  | 5\n  | 6\n  | \ufffd[2J7\n  | 8\n", got); diff != "" {
+	if diff := cmp.Diff("failed 3:17: exit code 1\n  | 4\n  | 5\n  | 6\n  | 7\n  | 8\n", got); diff != "" {
 		t.Error(diff)
 	}
 	if got := FailureNotice(render.Style{}, client.Ref{ID: "3"}, "x", nil); got != "failed 3: x\n" {
