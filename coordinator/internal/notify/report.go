@@ -176,7 +176,7 @@ func (r *report) describe() string {
 		addLine("Attempts", render.Count(int(r.Attempt)))
 	}
 	addLine("Why", r.Why)
-	addLine("Cause", strings.TrimPrefix(r.Cause, "the cause is "))
+	addLine("Cause", r.Cause)
 	addLine("Remedy", r.Remedy)
 	addLine("Last output", r.LastOutput)
 	if b := r.Best; b != nil {
