@@ -222,6 +222,11 @@ func TestOutputsInStore(t *testing.T) {
 	server.Bucket("store")
 	wantRun(c.cluster, 0, "wait train")
 	c.stopWorker("w1")
+	c.worker("w2", volley)
+	c.write("count.yaml", "run: wc -c model.pt\ninputs: [{job: train, files: [model.pt]}]\n")
+	wantRun(c.cluster, 0, "run count.yaml")
+	wantRun(c.cluster, 0, "logs count", fmt.Sprint(len(model), " model.pt"))
+	c.stopWorker("w2")
 	c.running[c.leader(3)].kill()
 	if err := errors.Join(os.RemoveAll(c.data("w1")), os.RemoveAll(c.data("models"))); err != nil {
 		t.Fatal(err)
@@ -231,9 +236,6 @@ func TestOutputsInStore(t *testing.T) {
 	wantRun(c.cluster, 0, "run train.yaml --context test", "1 done before", "restored")
 	wantContent(t, c.data("models/model.pt"), model)
 	wantRun(c.cluster, 0, "coordinator snapshot backup --context test")
-	c.worker("w2", volley)
-	c.write("count.yaml", "run: wc -c model.pt\ninputs: [{job: train, files: [model.pt]}]\n")
-	wantRun(c.cluster, 0, "run count.yaml --context test", fmt.Sprint(len(model), " model.pt"))
 	if blobs, err := filepath.Glob(fmt.Sprintf("%s/c?/blobs/%x", c.dir, sha256.Sum256([]byte(model)))); len(blobs) > 0 || err != nil {
 		t.Errorf("the output is in %v: %v", blobs, err)
 	}
