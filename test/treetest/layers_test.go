@@ -34,7 +34,6 @@ var layers = []layer{
 	{folder: "internal", allow: []string{"proto"}, reason: "plumbing that every layer may use cannot know a layer"},
 	{folder: "worker/internal/robots", allow: []string{"internal"}, reason: "it reads robots.txt, and makes no request"},
 	{folder: "coordinator/internal/livehistory", allow: []string{"proto", "internal"}, reason: "values of running tasks must not reach the engine"},
-	{folder: "coordinator/internal/outputstore", allow: []string{"internal", "coordinator/blob"}, reason: "it keeps content, and knows no job"},
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
@@ -147,6 +146,7 @@ var layers = []layer{
 		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
 		reason: "it guesses from a copy of the state; no decision may depend on it",
 	},
+	{folder: "coordinator/internal/outputstore", allow: []string{"internal", "coordinator/blob"}, reason: "it keeps content, and knows no job"},
 	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal"}, reason: "pure: specs and times of jobs in, verdicts out"},
 	{
 		folder: "coordinator/internal/request",
