@@ -32,7 +32,7 @@ func TestFlowDefaults(t *testing.T) {
 		{name: "replaced", top: "timeout: 1h\ngrace: 1s\nrun: x\narray: 2", step: "timeout: 1m, command: [y], sweep: {params: {n: [1]}}", want: "timeout: 1m, grace: 1s, command: [y], sweep: {params: {n: [1]}}"},
 		{name: "merged", top: "env: {A: 1, B: 1, C: 1}\nresources: {cpu: 2}\ninputs: [a.txt]", step: "run: x, env: {B: 2}, secrets: [C], resources: {gpu: 1}, inputs: [lib.py]", want: "run: x, env: {A: 1, B: 2}, secrets: [C], resources: {cpu: 2, gpu: 1}, inputs: [a.txt, lib.py]"},
 		{name: "dropped", top: "timeout: 1h\narray: 2", step: "run: x, timeout: null, array: null", want: "run: x"},
-		{name: "retry", top: "retry: {attempts: 2, for: 1h}", step: "run: x, retry: {every: 1m}", want: "run: x, retry: {attempts: 2, every: 1m, for: 1h}"},
+		{name: "retry", top: "retry: {attempts: 2, every: 5m, for: 1h}", step: "run: x, retry: {every: 1m}", want: "run: x, retry: {attempts: 2, every: 1m, for: 1h}"},
 		{name: "of the flow", top: "dependsOn: other\nnotify: ops", step: "run: x", want: "run: x", flags: Options{Notify: []string{"me"}}},
 		{name: "flags", step: "run: x, env: {A: 1}", want: "run: y, env: {A: 2}, grace: 1s", flags: Options{Env: []string{"A=2"}, Set: []string{"grace=1s", "steps.b.run=y"}}},
 		{name: "parameter", step: "run: 'x Ref::n'", want: "run: 'x Ref::n', parameters: {n: 3}", flags: Options{Params: []string{"n=3"}}},
@@ -50,7 +50,7 @@ func TestFlowDefaults(t *testing.T) {
 			if err := errors.Join(gotErr, wantErr); err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(want.Spec.Flow.Steps[1], got.Spec.Flow.Steps[1], protocmp.Transform(),
+			if diff := cmp.Diff(want.Spec.Flow.Steps[1], got.Spec.Flow.Steps[1], protocmp.Transform(), protocmp.IgnoreFields(&volleyv1.DeferredRecords{}, "read_at"),
 				protocmp.IgnoreFields(&volleyv1.JobSpec{}, "submit_dir", "provenance"), protocmp.IgnoreFields(&volleyv1.Input{}, "modified_ms")); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}

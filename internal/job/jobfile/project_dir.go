@@ -34,6 +34,8 @@ type projectDir struct {
 	above []string
 	// probe is set while the programs are scanned for such paths.
 	probe *project.Probe
+	// stopsAtProgram is set while findStartDir tries a directory.
+	stopsAtProgram bool
 	// base is the directory that paths in the command are relative to: the
 	// job's workdir, or else dir, whose inputs are copied to each task's own.
 	base string
@@ -108,7 +110,7 @@ func (pd *projectDir) isTop(dir string) bool { return dirContains(dir, pd.jobDir
 
 // newFinder returns a Finder for the job's programs that has scanned nothing yet.
 func (pd *projectDir) newFinder() *project.Finder {
-	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources(), Cache: pd.o.cache}
+	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources(), Cache: pd.o.cache, StopsAtProgram: pd.stopsAtProgram}
 	if pd.inPlace {
 		o.Dirs = append(o.Dirs, pd.base)
 	}

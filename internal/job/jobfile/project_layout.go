@@ -42,7 +42,7 @@ func (lf layoutFinder) findStartDir(ctx context.Context, root *node) error {
 	groups := listItems(root.get("multiNode").get("groups"))
 	for _, dir := range append([]string{lf.dir}, parents...) {
 		there := *lf.projectDir
-		there.dir, there.base = dir, dir
+		there.dir, there.base, there.stopsAtProgram = dir, dir, true
 		findsProgram := func(mapping, above *node) bool {
 			return hasCommand(mapping) && lf.seenFrom(&there).scanProgram(ctx, mapping, above).FoundProgram
 		}

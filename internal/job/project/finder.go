@@ -34,6 +34,9 @@ type Options struct {
 	// Mounts are the paths that are mounted in the tasks' image. A path in one
 	// is also looked for after KEY=, as dd and Hydra take it.
 	Mounts []string
+	// StopsAtProgram is for a caller that asks only for FoundProgram: no Python
+	// module is scanned once that is set.
+	StopsAtProgram bool
 	// Cache keeps parsed programs for other Finders. It may be nil.
 	Cache Cache
 

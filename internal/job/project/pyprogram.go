@@ -128,7 +128,7 @@ func notebookCode(src []byte) []byte {
 
 // scanModule follows what a module imports and opens.
 func (p *pyProgram) scanModule(path string) {
-	if p.seen[path] || p.Log.full() {
+	if p.seen[path] || p.Log.full() || p.StopsAtProgram && p.FoundProgram {
 		return
 	}
 	p.seen[path] = true

@@ -195,7 +195,7 @@ func (t *tree) listedFile(field, cwd, path string) string {
 // filesWithPrefix returns the files of a set that is opened by the prefix path,
 // which is not a file itself.
 func (t *tree) filesWithPrefix(path string) []string {
-	if !t.inside(path) || t.looksLikeOutput(path) {
+	if !t.inside(path) || t.listings[filepath.Dir(path)] == nil && t.looksLikeOutput(path) { // it is slow, but may save a listing
 		return nil
 	}
 	dir := t.listDir(filepath.Dir(path))
@@ -210,7 +210,7 @@ func (t *tree) filesWithPrefix(path string) []string {
 		}
 	}
 	// A single file, such as train.dat, matches by chance.
-	if files := dir.prefixed[filepath.Base(path)]; !dir.names[filepath.Base(path)] && (len(files) > 1 || len(files) == 1 && extensionOf(files[0]) == "db") {
+	if files := dir.prefixed[filepath.Base(path)]; !dir.names[filepath.Base(path)] && (len(files) > 1 || len(files) == 1 && extensionOf(files[0]) == "db") && !t.looksLikeOutput(path) {
 		return files
 	}
 	return nil
