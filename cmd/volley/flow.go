@@ -140,10 +140,10 @@ func flowPlanText(p *volleyv1.PlanJobResponse) string {
 
 // printFlowLogs prints the output of one step after another, or follows all.
 func printFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOptions) error {
-	if o.follow {
+	flow, err := s.Flow(ctx, id)
+	if err == nil && o.follow && !client.Terminal(flow.GetJob().GetState()) {
 		return followFlowLogs(ctx, a, s, id, o)
 	}
-	flow, err := s.Flow(ctx, id)
 	for _, step := range flow.GetSteps() {
 		if step.GetJob() != nil {
 			err = errors.Join(err, printJobLogs(ctx, a, s, step.GetJob(), o))

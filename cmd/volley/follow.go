@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -62,6 +63,9 @@ func liveView(a *app, w io.Writer) func() progress.View {
 // followJob watches a job to its end. If the process that owns the embedded directory exits, this one
 // takes it over. A job that no node can run is terminated if no other node can join.
 func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f followOptions) (*volleyv1.Job, error) {
+	if f.view != nil {
+		f.view = sync.OnceValue(f.view) // a new one would repeat its lines
+	}
 	var job *volleyv1.Job
 	for {
 		j, err := followUntilDisconnect(ctx, s, id, f)

@@ -234,8 +234,11 @@ func stepLine(s *volleyv1.StepStatus, now time.Time) string {
 	if s.GetKept() || s.GetState() == stepWaiting && s.GetWaitsUntil() == 0 && !s.GetLate() || stepStateText(s) == "queued" && s.GetReason() == "" {
 		return ""
 	}
+	if s.GetState() == stepWaiting { // its reason says so
+		return render.Clean(s.GetName()) + ": " + stepDetails(s)
+	}
 	line := render.Clean(s.GetName()) + " " + stepStateText(s)
-	if s.GetStartedAt() > 0 && s.GetStoppedAt() > 0 && s.GetState() != stepWaiting && s.GetState() != stepSkipped {
+	if s.GetStartedAt() > 0 && s.GetStoppedAt() > 0 && s.GetState() != stepSkipped {
 		line += " in " + stepTime(s, now)
 	}
 	return strings.TrimSuffix(line+": "+stepDetails(s), ": ")
