@@ -231,7 +231,7 @@ func (r *reader) until(at, want, command string) {
 
 var (
 	spaces   = regexp.MustCompile(` +`)
-	duration = regexp.MustCompile(`\b\d+(\.\d+)?(µs|ms|s|m|h)\b( \d+s)?`)
+	duration = regexp.MustCompile(`\b\d+(\.\d+)?(µs|ms|s|m|h)\b( \d+s)?|\b\d\d:\d\d:\d\d\b`)
 	// progressLine is printed by runs that take longer, as on a loaded machine.
 	progressLine = regexp.MustCompile(`^job \d+: (\d+ of|stopping)`)
 )

@@ -34,6 +34,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/pipelines.md", 2, 3},
 		{"docs/notifications.md", 2, 4},
 		{"docs/calendars.md", 3, 2},
+		{"docs/flows.md", 1, 3},
 		{"docs/limits.md", 1, 9},
 		{"docs/schedules.md", 1, 4},
 		{"docs/sharing.md", 0, 8},

@@ -1,0 +1,2 @@
+#!/bin/sh
+echo "no rate is good enough: widen the range in model.yaml"

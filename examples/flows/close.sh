@@ -1,0 +1,2 @@
+#!/bin/sh
+echo "the month closes with $1 yen on its last day"
