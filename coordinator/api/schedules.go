@@ -80,6 +80,9 @@ func (s *scheduleService) prepareSchedule(ctx context.Context, schedule *volleyv
 		return nil, err
 	}
 	if schedule.GetAws() == nil {
+		if err := request.RightsOf(ctx).ChooseGroup(schedule.GetSpec()); err != nil { // its members may read the schedule
+			return nil, err
+		}
 		by, err := s.submitter.CheckStored(ctx, schedule.GetSpec())
 		return &volleyv1.ScheduleStatus{Schedule: schedule, User: by.GetUser(), Submitter: by}, err
 	}
