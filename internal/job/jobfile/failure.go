@@ -19,7 +19,7 @@ import (
 // do not inherit.
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
 	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output),
-		missingImageFileHint(spec, output), EntrypointHint(spec, output), missingVariableHint(spec, output, unpassed))
+		missingImageFileHint(spec, output), EntrypointHint(spec, output), missingVariableHint(spec, output, unpassed), fileOfOtherStepHint(spec, output))
 }
 
 var assignmentRE = lazyregexp.New(`^([A-Za-z_]\w*)=\S*$`)

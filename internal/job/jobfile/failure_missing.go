@@ -78,6 +78,15 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 	return ""
 }
 
+// fileOfOtherStepHint is for a step that misses a file, which an earlier step may have written.
+func fileOfOtherStepHint(spec *volleyv1.JobSpec, output string) string {
+	isAboutFile := func(phrase string) bool { return phrase != "not found" && phrase != "No module named" } // not a program or package
+	if spec.GetStepOf() == nil || spec.GetWorkdir() != "" || !slices.ContainsFunc(missingRE.FindAllString(output, -1), isAboutFile) {
+		return ""
+	}
+	return "each step has its own directory: to share files, write `workdir: .` at the top; or give the step that writes one `outputs: [FILE]`, and this one `inputs: [{job: STEP, files: [FILE]}]`"
+}
+
 func wordsOfMessage(line string) []string {
 	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n'\"`‘’“”:;,()[]<>", r) })
 }
