@@ -106,7 +106,11 @@ func (c *converter) mapping(n *node, values []*ast.MappingValueNode) {
 		}
 		if last := len(n.entries) - 1; last >= 0 && v.Value.GetToken().Type == token.ImplicitNullType && isFractionOf(n.entries[last].val, key) {
 			number := n.entries[last].val
-			c.diags = append(c.diags, number.diag("", "a comma ends the value here", writeHint(number.text+"."+key.text)))
+			meant := number.text + "." + key.text
+			if n.entries[last].key.text == "days" {
+				meant = "[" + number.text + ", " + key.text + "]"
+			}
+			c.diags = append(c.diags, number.diag("", "a comma ends the value here", writeHint(meant)))
 			continue
 		}
 		if first := seen[key.text]; first != nil {

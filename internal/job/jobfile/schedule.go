@@ -149,10 +149,10 @@ func decodeSchedule(d *decoder, n *node) schedule {
 	return s
 }
 
-// reportSplitList explains `{days: mon,thu}`, in which YAML takes thu for a key.
+// reportSplitList explains `{days: mon,thu}` and `{at: 2:00,14:00}`, in which YAML takes thu and 14 for keys.
 func reportSplitList(d *decoder, n *node) (found bool) {
 	for i, e := range n.entries {
-		if i > 0 && e.val.kind == kindNull && e.key.line == n.entries[i-1].key.line && !slices.Contains(fieldKeys(scheduleFields), e.key.text) {
+		if i > 0 && (e.val.kind == kindNull || e.key.kind == kindInt) && e.key.line == n.entries[i-1].key.line && !slices.Contains(fieldKeys(scheduleFields), e.key.text) {
 			d.errorf(e.key, "schedule", "put a list in brackets, as in [mon, thu], and a cron expression in quotes",
 				"between braces a comma ends the value, so %q is not part of %s", clip(e.key.text, 60), keyPath("schedule", n.entries[i-1].key.text))
 			return true

@@ -12,6 +12,8 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/scanner"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 const (
@@ -125,6 +127,9 @@ func (d *nesting) add(t *token.Token) string {
 	return ""
 }
 
+// starValueRE matches an unquoted cron expression, which YAML takes for an alias.
+var starValueRE = lazyregexp.New(`\w: +\*[ /]`)
+
 // syntaxError translates an error of the YAML library, which is phrased in
 // terms of its grammar, into what the user should change.
 func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
@@ -139,6 +144,8 @@ func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
 	line, col := tok.Position.Line, tok.Position.Column
 	open := openBracket(toks, tok)
 	switch {
+	case starValueRE.MatchString(src.line(line)):
+		return src.diag(line, col, 1, "", "a value must not begin with `*`", "put it in quotes")
 	case tok.Type == token.MappingStartType && tok.Prev != nil && tok.Prev.Type == token.StringType && tok.Prev.Position.Line == line:
 		word := strings.TrimSpace(tok.Prev.Value) + "{…}"
 		return src.diag(line, col, 1, "", "a `{` inside an unquoted word of a list", fmt.Sprintf("quote the whole word: %q", word))
