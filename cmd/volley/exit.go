@@ -56,7 +56,7 @@ var exitStatuses = func() map[string][]int {
 		"event": ofJob, "event send": ofJob, "get": ofJob, "compare": ofJob, "gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob,
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
 		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
-		"schedule": ofJob, "schedule create": asks, "schedule ls": asks, "schedule show": ofJob, "schedule pause": ofJob, "schedule resume": ofJob, "schedule run": ofJob, "schedule rm": ofJob,
+		"schedule": ofJob, "schedule create": asks, "schedule ls": asks, "schedule show": ofJob, "schedule next": ofJob, "schedule pause": ofJob, "schedule resume": ofJob, "schedule run": ofJob, "schedule rm": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
 		"pool": ofJob, "pool ls": asks, "pool show": ofJob, "pool set": asks, "pool rm": ofJob,
 		"notify": ofJob, "notify create": asks, "notify ls": asks, "notify test": ofJob, "notify rm": ofJob,

@@ -38,7 +38,7 @@ the schedule's zone, the business day that {day} stands for, and why a run was m
 
 Of a file only the key schedule and its holiday files are read, and no coordinator is needed.
 
-Exit status: 2 if the schedule is invalid, never fires, or its calendar has run out.`,
+A schedule that never fires, or whose calendar has run out, is an error.`,
 		Example: "  volley schedule next nightly.yaml\n  volley schedule next nightly -n 50 --from 2027-04-01 -o json",
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return p.run(cmd.Context(), args[0]) },
