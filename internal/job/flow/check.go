@@ -150,9 +150,15 @@ func (c *checker) narrow(p possibilities, name string, allowed outcomes) possibi
 	return p.intersect(c.atStart[n])
 }
 
+// foreignStateRE matches what other programs call states. Taken for a result, it would skip the step that handles a failure.
+var foreignStateRE = lazyregexp.New(`(?i)^(success(ful)?|fail(s|ure)?|error(ed)?|done|finished|completed?|always|cancell?ed|timeout|started|running)$`)
+
 func (c *checker) narrowByComparison(p possibilities, leaf *condition) (possibilities, error) {
 	if at := slices.IndexFunc(leaf.operands, func(o operand) bool { return o.kind != ofValue }); at >= 0 {
-		return nil, fmt.Errorf("%s is true or false by itself; only values such as STEP.exit and STEP.KEY are compared", leaf.operands[at])
+		return nil, fmt.Errorf(`%s is true or false by itself; only values are compared, such as STEP.exit, STEP.KEY and STEP["failed"]`, leaf.operands[at])
+	}
+	if leaf.isBareValue && foreignStateRE.MatchString(leaf.operands[0].key) {
+		return nil, fmt.Errorf("%s is not a state: write %s, %[2]s.failed, %[2]s.skipped or %[2]s.ended; for a key of its results, `%[1]s == true`", leaf.operands[0], leaf.operands[0].owner)
 	}
 	compiled, err := leaf.compile(false, func(n int) []sharding.Value {
 		if leaf.operands[n].key == ExitKey {

@@ -76,6 +76,22 @@ func newOperand(name string, offset int) operand {
 	return o
 }
 
+// parseOperand reads a name in a condition. A state has any letter case; a key in brackets is never a state.
+func parseOperand(token string, offset int) operand {
+	if strings.HasSuffix(token, "]") {
+		o := newOperand(strings.NewReplacer(`["`, ".", `"]`, "", `['`, ".", `']`, "").Replace(token), offset)
+		if o.kind == ofOutcome || o.kind == ofLateness {
+			o.kind, o.outcomes = ofValue, succeeded
+		}
+		return o
+	}
+	o := newOperand(token, offset)
+	if lower := newOperand(o.owner+"."+strings.ToLower(o.key), offset); lower.key == ExitKey || lower.kind != ofValue && lower.kind != ofEvent {
+		return lower
+	}
+	return o
+}
+
 func (o operand) namesStep() bool { return o.kind != ofEvent && o.kind != ofFlow }
 
 func (o operand) String() string { return strings.TrimSuffix(o.owner+"."+o.key, ".") }
@@ -85,8 +101,9 @@ type condition struct {
 	parts  []*condition // empty in a leaf
 	anyOne bool         // `or`
 
-	operands []operand // of a leaf
-	negated  bool
+	operands    []operand // of a leaf
+	negated     bool
+	isBareValue bool // x.KEY, written without a comparison
 	// comparison is in the language of sharding.Condition, with v0, v1, … for the operands. Empty: the leaf is an operand.
 	comparison string
 }
@@ -141,10 +158,7 @@ func scanOperands(after string) (source string, operands []operand) {
 		}
 		word := keywordOf(token)
 		if word == "" {
-			if strings.HasSuffix(token, "]") {
-				token = strings.NewReplacer(`["`, ".", `"]`, "", `['`, ".", `']`, "").Replace(token)
-			}
-			word, operands = "v"+strconv.Itoa(len(operands)), append(operands, newOperand(token, at[0]))
+			word, operands = "v"+strconv.Itoa(len(operands)), append(operands, parseOperand(token, at[0]))
 		}
 		b.WriteString(after[end:at[0]] + word)
 		end = at[1]
@@ -202,7 +216,7 @@ func buildCondition(node ast.Node, negated bool, operands []operand) *condition 
 	switch {
 	case source != "v0" || len(leaf.operands) == 0:
 	case leaf.operands[0].kind == ofValue:
-		leaf.comparison = "v0 == true"
+		leaf.comparison, leaf.isBareValue = "v0 == true", true
 	default:
 		leaf.comparison = ""
 	}

@@ -190,6 +190,8 @@ func (d *decider) describeFalse(i int) string {
 			facts = append(facts, fmt.Sprintf("%s is %s", o, text.Clip(d.valueOf(s, o.key).AppendJSON(nil), 60)))
 		case s.GetState() == Skipped:
 			facts = append(facts, o.owner+" was skipped")
+		case s.GetState() == Failed && o.kind == ofValue:
+			facts = slices.Insert(facts, 0, fmt.Sprintf("%s has failed, so it has no result %.60q", o.owner, o.key))
 		case s.GetState() == Failed:
 			facts = slices.Insert(facts, 0, o.owner+" has failed")
 		default:

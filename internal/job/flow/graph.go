@@ -109,7 +109,7 @@ func (g *Graph) linkStep(i int) error {
 		case o.kind == ofFlow:
 			s.namesFlow = true
 		case !isStep:
-			return s.operandError(o, g.describeUnknownStep(o.owner))
+			return s.operandError(o, g.describeUnknownOperand(s.After, o))
 		default:
 			s.named = append(s.named, n)
 			// To tell somebody that a step is late repairs nothing.
@@ -121,6 +121,20 @@ func (g *Graph) linkStep(i int) error {
 	slices.Sort(s.named)
 	s.named = slices.Compact(s.named)
 	return nil
+}
+
+// describeUnknownOperand guesses from its neighbours in a condition what was meant by a name that is no step.
+func (g *Graph) describeUnknownOperand(after string, o operand) string {
+	switch before := after[:o.offset]; {
+	case o.key != "":
+	case strings.HasPrefix(after[o.offset:], o.owner+"("):
+		return "a condition has no functions; write for example STEP.failed, STEP.ended or STEP.KEY > 0"
+	case strings.HasSuffix(before, "-"):
+		return `a key with a hyphen needs brackets, as in STEP["val-loss"]`
+	case strings.HasSuffix(strings.TrimSpace(before), "="), strings.HasSuffix(before, "["):
+		return fmt.Sprintf("a text needs quotes: '%.128s'", o.owner)
+	}
+	return g.describeUnknownStep(o.owner)
 }
 
 func (g *Graph) describeUnknownStep(name string) string {
