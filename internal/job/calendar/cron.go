@@ -120,7 +120,12 @@ func parseVixieCron(text string) (*cron, error) {
 		"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
 	}
 	fields := strings.Fields(cmp.Or(named[text], text))
-	if len(fields) != 5 {
+	switch {
+	case strings.Contains(text, "tz="):
+		return nil, errors.New(`the time zone has a key of its own, as in {cron: "0 2 * * *", zone: Asia/Tokyo}`)
+	case strings.HasPrefix(text, "@every"):
+		return nil, errors.New("an interval has a key of its own, as in {every: 90m}")
+	case len(fields) != 5:
 		return nil, fmt.Errorf("%.60q does not have the five fields minute, hour, day, month and weekday; other forms are @hourly, @daily, @weekly, @monthly, @yearly, and AWS's cron(…), rate(…) and at(…)", text)
 	}
 	return parseCronFields(fields, weekdayField)

@@ -165,6 +165,8 @@ func TestErrorsAndWarnings(t *testing.T) {
 		{`days:"every 3 days"`, "needs a date"},
 		{`days:"` + strings.Repeat("1,", 100) + `1"`, "more than 100"},
 		{`cron:"0 0 2 * * *"`, "five fields"},
+		{`cron:"CRON_TZ=UTC 0 2 * * *"`, "zone: "},
+		{`cron:"@every 1h"`, "every: "},
 		{`cron:"*/90 * * * *"`, "step of the minute"},
 		{`cron:"cron(0 2 * * * *)"`, "must be ?"},
 		{`cron:"cron(0 2 ? * 0 *)"`, "from 1 to 7"},
