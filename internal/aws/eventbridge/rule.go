@@ -151,7 +151,10 @@ func (r *Rule) SubmitRequest(id string, at time.Time) ([]byte, error) {
 	})
 	var request object
 	if err := json.Unmarshal([]byte(cmp.Or(input, "{}")), &request); request == nil {
-		return nil, fmt.Errorf("its input %.200q is no JSON object: %w", input, cmp.Or(err, errors.New("it has no value")))
+		if json.Valid([]byte(input)) {
+			err = errors.New(`want one such as {"Parameters": {"name": "value"}}`)
+		}
+		return nil, fmt.Errorf("its input %.200q is no JSON object: %w", input, err)
 	}
 	if !IsSubmitJob(r.Target.ARN) {
 		// These overrule the input: their small letters come later in the JSON.
