@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -26,7 +27,7 @@ func Explain(st *state.State, j *state.Job, task *uint64, withDetails bool) *vol
 		out.Reason += " has succeeded"
 		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return !s.GetTolerated() })
 	case j.Terminal():
-		out.Reason += " has failed"
+		out.Reason += describeFailure(j.Proto())
 		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return s.GetState() != flow.Failed || s.GetTolerated() })
 		out.Remedy = fmt.Sprintf("run its file again, or `volley rerun %d`: both go on from there", j.ID)
 	default:
@@ -41,6 +42,17 @@ func Explain(st *state.State, j *state.Job, task *uint64, withDetails bool) *vol
 		out.Reason += " has not ended"
 	}
 	return out
+}
+
+// describeFailure tells a cancelled flow from one that has failed by itself.
+func describeFailure(j *volleyv1.Job) string {
+	switch {
+	case !j.GetCancelled():
+		return " has failed"
+	case j.GetCancelledBy() != "":
+		return " was stopped by " + j.GetCancelledBy()
+	}
+	return " was stopped"
 }
 
 // currentSteps returns those that run, or wait for something other than a step.
@@ -60,7 +72,7 @@ func addSteps(out *volleyv1.ExplainJobResponse, j *state.Job, steps []*volleyv1.
 	const most = 3
 	separator := ": "
 	for _, s := range steps[:min(len(steps), most)] {
-		out.Reason, separator = out.GetReason()+separator+describeStep(s), "; "
+		out.Reason, separator = out.GetReason()+separator+describeStep(s, j.Proto()), "; "
 		if events := s.GetAwaitedEvents(); len(events) > 0 {
 			out.Remedy = fmt.Sprintf("send it with `volley event send %d %s`", j.ID, events[0])
 		}
@@ -70,7 +82,7 @@ func addSteps(out *volleyv1.ExplainJobResponse, j *state.Job, steps []*volleyv1.
 	}
 }
 
-func describeStep(s *volleyv1.StepStatus) string {
+func describeStep(s *volleyv1.StepStatus, j *volleyv1.Job) string {
 	name := "step " + s.GetName()
 	if s.GetJob() != nil {
 		name += " (job " + s.GetJob().GetId() + ")"
@@ -82,6 +94,8 @@ func describeStep(s *volleyv1.StepStatus) string {
 		return name + " was skipped: " + s.GetReason()
 	case s.GetTolerated():
 		return name + " failed (" + s.GetReason() + "), and another step made up for it"
+	case s.GetState() == flow.Failed && j.GetCancelled() && s.GetReason() == why.Plain(j.GetStatusReason()):
+		return name + " did not finish (" + s.GetReason() + ")"
 	case s.GetState() == flow.Failed:
 		return name + " failed: " + s.GetReason()
 	case s.GetState() == flow.Succeeded:
