@@ -3,6 +3,7 @@
 package channel
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,6 +28,9 @@ func readSecrets(what, path string, maxLines int) (secrets []string, err error) 
 		return nil, fmt.Errorf("%s %s: want a regular file of at most %d bytes", what, path, maxSecretFileBytes)
 	}
 	data, err := os.ReadFile(path)
+	if e, ok := errors.AsType[*os.PathError](err); ok {
+		return nil, fmt.Errorf("read the %s on the coordinator: %w (its name is not shown, in case it is the secret itself)", what, e.Err)
+	}
 	if err == nil {
 		data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data) // PowerShell writes UTF-16
 	}
