@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -262,6 +263,7 @@ func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) 
 	switch {
 	case joined:
 		fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", id)
+		r.warnOfIgnoredReceivers(ctx, id)
 	case id != "":
 		if r.ownJobID = id; r.session.embedded == nil {
 			r.signals.remote.Store(&r.ownJobID)
@@ -270,6 +272,19 @@ func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) 
 		r.signals.remote.Store(nil)
 	}
 	return id, err
+}
+
+// warnOfIgnoredReceivers names those that this command asks for, and the job that it has joined does not.
+func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
+	if len(r.job.Spec.GetNotify()) == 0 {
+		return
+	}
+	joined, _ := r.session.Job(ctx, client.Ref{ID: id}) // following it reports the error
+	for _, ask := range r.job.Spec.GetNotify() {
+		if !slices.ContainsFunc(joined.GetSpec().GetNotify(), func(n *volleyv1.Notify) bool { return proto.Equal(n, ask) }) {
+			fmt.Fprintf(r.err, "notify %s is ignored: job %s keeps the notifications that it was submitted with\n", render.Clean(ask.GetTo()), id)
+		}
+	}
 }
 
 // followToEnd follows the job to its end. If another command submitted it, neither an interrupt
