@@ -173,6 +173,8 @@ var layers = []layer{
 		},
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
 	},
+	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
+	{folder: "coordinator/internal/notify/channel", allow: []string{"proto", "internal"}, reason: "it sends one message, and knows no job"},
 	{
 		folder: "coordinator/internal/notify",
 		allow: []string{
@@ -190,7 +192,6 @@ var layers = []layer{
 		},
 		reason: "it reads the rows of running jobs, and serves no call",
 	},
-	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
 	{
 		folder: "coordinator/internal/schedules",
 		allow:  []string{"proto", "internal", "internal/job/binding", "coordinator/state", "coordinator/internal/request", "coordinator/internal/reconcile"},

@@ -82,8 +82,8 @@ func TestWholeOrNotAtAll(t *testing.T) {
 	if faulty.Put(t.Context(), digest, strings.NewReader(content)) == nil {
 		t.Error("a part has failed, and the file counts as stored")
 	}
-	for left := range dir.List(t.Context(), "") {
-		t.Errorf("%s is left", left.Key)
+	for left, err := range dir.List(t.Context(), "") {
+		t.Errorf("left in the store: %v, %v", left, err)
 	}
 	if !s.memory.TryAcquire(partsInMemory) || !faulty.memory.TryAcquire(partsInMemory) {
 		t.Error("a buffer is still in use")

@@ -44,7 +44,7 @@ func checkRuns(t *testing.T, spec, layout, want string) {
 		after = time.Time{}
 	}
 	var got []string
-	for range strings.Fields(want) {
+	for range strings.FieldsSeq(want) {
 		run, err := timetable.Next(after)
 		if err != nil {
 			got = append(got, "end")

@@ -107,7 +107,7 @@ func decode(src table.Source, encoding string) (string, error) {
 	if err != nil {
 		return "", replaceHint(err)
 	}
-	defer r.Close() // frees memory only
+	defer func() { _ = r.Close() }() // frees memory only
 	var content strings.Builder
 	for number := int64(1); ; number = r.Line() {
 		line, err := r.Next()

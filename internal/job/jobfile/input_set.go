@@ -590,10 +590,11 @@ func (s *inputSet) dropSecretFiles(spec *volleyv1.JobSpec) {
 	if len(spec.GetSecrets()) == 0 {
 		return
 	}
-	kind := "secret among"
+	var names []string
 	for _, secret := range spec.GetSecrets() {
-		kind += " " + secret.GetName()
+		names = append(names, secret.GetName())
 	}
+	kind := "secret among " + strings.Join(names, " ")
 	text := strings.Join(append([]string{spec.GetRun()}, spec.GetCommand()...), "\n")
 	for abs, it := range s.items {
 		if it.kind != plainFile && it.kind != outsideFile || it.size > maxSecretFileBytes {

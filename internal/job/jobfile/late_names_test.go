@@ -42,7 +42,7 @@ func TestLateNamesAreChecked(t *testing.T) {
 		`run: "echo {day:%H}"`:                              "job.yaml:3:",
 		`run: "echo {search.rate:x3}"`:                      "cannot have the format",
 		`run: "#!/usr/bin/python3\nprint({search.rate})"`:   "give it to a variable",
-		`run: "echo {nmae}", map: {over: "2027-01-03.csv"}`: "{nmae} is not defined",
+		`run: "echo {city}", map: {over: "2027-01-03.csv"}`: "{city} is not defined",
 	} {
 		if _, got := loadLastStep(t, keys, Options{}); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %s; want %q", keys, got, want)
