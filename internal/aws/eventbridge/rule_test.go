@@ -83,10 +83,11 @@ func TestBadRules(t *testing.T) {
 		`"eventPattern": {"a": [{"prefix": 1}]}`:           "prefix takes a text",
 		`"eventPattern": {"a": [{"exists": "maybe"}]}`:     "true or false",
 		`"eventPattern": {"a": [{"numeric": ["!=", 1]}]}`:  "numeric takes",
-		`"state": "OFF"`:                                   "ENABLED or DISABLED",
-		`"target": {"inputPath": "detail"}`:                "is no path",
-		`"target": {"inputPath": "$", "input": "1"}`:       "only one of",
-		strings.Repeat(" ", maxRuleBytes):                  "64 KiB",
+
+		`"state": "OFF"`:                             "ENABLED or DISABLED",
+		`"target": {"inputPath": "detail"}`:          "is no path",
+		`"target": {"inputPath": "$", "input": "1"}`: "only one of",
+		strings.Repeat(" ", maxRuleBytes):            "64 KiB",
 	} {
 		if _, err := Parse("{"+members+"}", awsid.Scope{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: got %v, want %s", members, err, want)
