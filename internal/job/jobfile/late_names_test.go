@@ -99,3 +99,22 @@ func TestColumnsThatComeLateWinButNotInValues(t *testing.T) {
 		t.Errorf("%q, %v; want %q", spec.GetCommand(), err, want)
 	}
 }
+
+func TestScheduledMapNoticesAFileThatComesLater(t *testing.T) {
+	t.Parallel()
+	for command, want := range map[string]bool{"cat model.pt": true, "sh label.sh": true, "python3 label.py": true, "echo model": false} {
+		dir := tree(t, map[string]string{
+			"job.yaml": "schedule: '0 2 * * *'\nworkdir: .\nsteps:\n  label: {map: {over: '*.txt'}, run: '" + command + " {path}'}\n",
+			"a.txt":    "a", "label.sh": "cat model.pt", "label.py": "open('model.pt').read()",
+		})
+		l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(l.Close)
+		watched := l.Steps[0].Spec.GetProvenance().GetWatched()
+		if slices.ContainsFunc(watched, func(w *volleyv1.WatchedPath) bool { return strings.HasPrefix(w.GetPath(), "model") }) != want {
+			t.Errorf("%s watches %v; want the model: %v", command, watched, want)
+		}
+	}
+}

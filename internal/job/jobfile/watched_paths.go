@@ -69,6 +69,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 		}
 	}
 	w.addWritesOfStep()
+	w.expectLaterFiles()
 	for _, found := range programs.watcher.inPlaceOnly {
 		if known := w.paths[found.Path]; known == nil {
 			w.addPath(found.Path, namedPath{why: found.Why})
@@ -100,6 +101,25 @@ func (w *pathWatcher) addWritesOfStep() {
 				w.addName(project.Name{Text: path, Written: true}, "written by its program", true, nil)
 			}
 		}
+	}
+}
+
+// expectLaterFiles makes a scheduled map watch the files that it names and that do not exist yet, such as the model that
+// an earlier step will train. Its job file is not loaded again, so they would never count.
+func (w *pathWatcher) expectLaterFiles() {
+	if late := w.programs.report.late; late == nil || !late.isScheduled || w.spec.GetSpace().GetMap() == nil {
+		return
+	}
+	for _, log := range w.programs.logs {
+		for path, why := range log.Missing() {
+			if !strings.ContainsAny(path, "{$%") {
+				w.addName(project.Name{Text: path}, why, false, nil)
+			}
+		}
+	}
+	for abs, named := range w.paths {
+		isPlainWord := !strings.ContainsAny(w.nameOf(abs), "./")
+		named.expected = named.expected || !isPlainWord && !provenance.IsGlob(abs)
 	}
 }
 

@@ -39,6 +39,7 @@ type AccessLog struct {
 	listed    map[string]bool   // directories read by a program such as grep
 	endings   map[string]bool   // see Endings
 	unwatched map[string]string // see Unwatched
+	missing   map[string]string // see Missing
 	metadata  map[string]string // see Found.Metadata
 
 	// Outputs.
@@ -74,7 +75,7 @@ func newAccessLog(t *tree) *AccessLog {
 		mentioned: map[string]string{}, listed: map[string]bool{}, endings: map[string]bool{}, unwatched: map[string]string{}, metadata: map[string]string{},
 		written: map[string]position{}, outputPatterns: map[string]bool{}, outputPaths: map[string]bool{}, filledDirs: map[string]bool{},
 		emptyDirs: map[string]string{}, tested: map[string]bool{}, made: map[string]bool{},
-		guards: map[string]tokenRange{}, createdIfMissing: map[string]bool{},
+		guards: map[string]tokenRange{}, createdIfMissing: map[string]bool{}, missing: map[string]string{},
 	}
 }
 
@@ -131,6 +132,7 @@ func (l *AccessLog) addData(path, why string) {
 		}
 		return
 	}
+	l.noteIfMissing(path, why)
 	if !inside {
 		if isFile(path) || l.InPlace && isDir(path) && !isBelow(l.Base, []string{path}) && path != "/" {
 			l.addOutside(path, why)
@@ -143,6 +145,15 @@ func (l *AccessLog) addData(path, why string) {
 	}
 	l.opened[path] = &Found{Path: path, Why: why, Dir: info.IsDir(), Data: true, pos: l.pos, Absolute: l.absolute}
 }
+
+func (l *AccessLog) noteIfMissing(path, why string) {
+	if l.InPlace && len(l.missing) < maxNamed && !isFile(path) && !isDir(path) {
+		l.missing[path] = why
+	}
+}
+
+// Missing returns the paths that programs would read in place if they existed, each with the reason.
+func (l *AccessLog) Missing() map[string]string { return l.missing }
 
 // addDirectory adds a directory with its contents. Unlike addData it accepts
 // the working directory itself: `--root .`.

@@ -487,6 +487,8 @@ func (sh *shellScanner) scanCall(c *syntax.CallExpr) {
 				sh.Log.addData(sh.abs(value), sh.readReason())
 			} else if matched[w] && !written[i] && (i == 0 || !strings.HasPrefix(words[i-1], "-") || !isOutputOption(words[i-1])) {
 				sh.Log.addData(sh.abs(w), sh.readReason())
+			} else if !written[i] && !strings.HasPrefix(w, "-") {
+				sh.Log.noteIfMissing(sh.abs(w), sh.readReason())
 			}
 		}
 		sh.Log.absolute = false
