@@ -430,6 +430,7 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
 func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse) error {
 	fmt.Fprintln(r.messages, flowPlanText(p))
+	printPlanHints(r.messages, r.job.Loaded, p)
 	if !r.options.from.DryRun {
 		return nil
 	}

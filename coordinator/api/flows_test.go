@@ -201,14 +201,34 @@ func TestFlowTakesNoResultOfAnotherNight(t *testing.T) {
 	runDay("2020-01-03", workertest.Failed(1), "FAILED load")
 	l.setResult("load", workertest.Result{})
 	spec.Flow.Day = ""
+	if plan, err := l.PlanJob(l.Ctx, &volleyv1.PlanJobRequest{Spec: spec}); !strings.Contains(fmt.Sprint(plan.GetHints()), "continues the run for 2020-01-03") {
+		t.Errorf("after a failure: %v, %v", plan, err)
+	}
 	l.continueFlow(spec)
 	l.wantRun("SUCCEEDED load report,2020-01-03")
 	l.rerunFlow(&volleyv1.RerunJobRequest{JobId: second})
 	l.wantRun("SUCCEEDED load report,2020-01-02")
 	plan, err := l.PlanJob(l.Ctx, &volleyv1.PlanJobRequest{Spec: spec})
-	if err != nil || plan.GetFlow().GetDay() < "2021" || plan.GetReused() != 1 || plan.GetChanged() != 1 {
+	if err != nil || plan.GetFlow().GetDay() < "2021" || plan.GetReused() != 0 || plan.GetChanged() != 2 {
 		t.Errorf("after a success: %v, %v", plan, err)
 	}
+}
+
+func TestFlowRunsAgainForAnotherDay(t *testing.T) {
+	t.Parallel()
+	l := newFlowLab(t)
+	spec := l.parseFlow("extract", "load | extract")
+	runDay := func(day, want string, only ...string) {
+		spec.Flow.Day, spec.Flow.Only = day, only
+		l.continueFlow(spec)
+		l.wantRun(want)
+	}
+	runDay("2020-01-01", "SUCCEEDED extract load")
+	runDay("2020-01-02", "SUCCEEDED extract load")
+	runDay("2020-01-02", "SUCCEEDED")
+	runDay("2020-01-03", "SUCCEEDED load", "load")
+	runDay("2020-01-03", "SUCCEEDED extract load")
+	runDay("", "SUCCEEDED") // midnight alone does not repeat work that knows no day
 }
 
 func TestFlowApproval(t *testing.T) {

@@ -216,7 +216,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/flows",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
+			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
 		},
 		reason: "it decides on steps, and submits their jobs through an interface",

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -52,9 +53,7 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 		return // another version has accepted it; the flow starts anew
 	}
 	run := &c.earlier.run
-	if !run.IsComplete() && (spec.GetFlow().GetDay() == "" || b.Day == run.Day) {
-		b.Day, b.Resumes = run.Day, true
-	}
+	out.Hints = chooseDay(b, spec.GetFlow(), run)
 	if out.PreviousJobId = request.FormatID(c.earlier.id); c.earlier.isLive && b.Day == run.Day {
 		out.LiveJobId = out.GetPreviousJobId()
 	}
@@ -69,6 +68,26 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 	b.Compare = func(i int, outcome *journalv1.StepRun) flow.Difference {
 		return c.compareStep(ctx, spec.GetFlow().GetSteps()[i], outcome)
 	}
+}
+
+// chooseDay decides whether a flow goes on with the day of the earlier run, and tells of what it takes from another day.
+func chooseDay(b *flow.Beginning, written *volleyv1.Flow, earlier *flow.Run) (hints []string) {
+	switch {
+	case b.Day == earlier.Day:
+		b.Resumes = !earlier.IsComplete()
+	case written.GetDay() == "" && !earlier.IsComplete():
+		hints = []string{fmt.Sprintf("this continues the run for %s; `--day %s` starts today's", earlier.Day, b.Day)}
+		b.Day, b.Resumes = earlier.Day, true
+	case written.GetDay() != "" || slices.ContainsFunc(written.GetSteps(), usesDay):
+		b.IsNewDay = true
+	default:
+		hints = []string{fmt.Sprintf("the last run was for %s, and no step uses {day}: unchanged steps run again only with --fresh", earlier.Day)}
+	}
+	return hints
+}
+
+func usesDay(step *volleyv1.FlowStep) bool {
+	return len(step.GetDays()) > 0 || step.GetSpec().GetProvenance().GetDayCounts() || slices.Contains(binding.Names(step.GetSpec()), binding.Day)
 }
 
 // findEarlierFlow returns the caller's newest flow of a spec's name and project, and of its day if there is such a one.

@@ -41,6 +41,8 @@ type Beginning struct {
 	Earlier *Run
 	// Resumes: it goes on with the work of Earlier, so events and steps that were passed over stay.
 	Resumes bool
+	// IsNewDay: Earlier was the work of another day, so only maps keep results.
+	IsNewDay bool
 	// IsFresh is StepRun.fresh for all steps.
 	IsFresh bool
 	// Compare says how the job of step i differs from that of the step with its name in Earlier, which had this outcome.
@@ -147,7 +149,7 @@ func (c *continuation) earlierOutcome(i int) *journalv1.StepRun {
 	old := proto.CloneOf(was)
 	old.Kept, old.MadeUpBy = true, c.graph.steps[i].madeUpBy
 	old.Earlier, old.EarlierResults, old.Forced = nil, nil, false
-	if isStale && !c.graph.steps[i].isMap() {
+	if (isStale || c.IsNewDay) && !c.graph.steps[i].isMap() {
 		old.Series = 0
 	}
 	return old
@@ -177,6 +179,8 @@ func (c *continuation) findReasonToRun(i int, old *journalv1.StepRun) string {
 	switch s := c.graph.steps[i]; {
 	case c.forced[i]:
 		return "chosen by --from or --only"
+	case c.IsNewDay:
+		return "the last run was for " + c.Earlier.Day.String()
 	case outcomeOf(old) == unfinished:
 		return "it had not ended"
 	case old.GetState() == Failed && !c.staysTolerated(i):
