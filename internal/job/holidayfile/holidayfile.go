@@ -28,7 +28,7 @@ const (
 
 var errTooLarge = fmt.Errorf("it is larger than %d MiB", maxFileBytes>>20)
 
-// Read returns the holidays of a file in order, and a warning if it has left events out.
+// Read returns the holidays of a file in order, and a warning if it has left events or sheets out.
 // Times in UTC are put into zone.
 func Read(path string, zone *time.Location) (list *volleyv1.HolidayList, warning string, err error) {
 	switch info, err := os.Stat(path); {
@@ -64,11 +64,11 @@ func parse(name string, data []byte, zone *time.Location) (*volleyv1.HolidayList
 
 func readAnyFormat(into holidays, name string, data []byte, zone *time.Location) (warning string, err error) {
 	if table.DetectFormat(name) == table.Workbook {
-		rows, err := readWorkbook(newSource(name, data))
+		rows, warning, err := readWorkbook(newSource(name, data))
 		if err != nil {
 			return "", err
 		}
-		return "", readRows(into, rows)
+		return warning, readRows(into, rows)
 	}
 	if bytes.Contains(data, []byte(icsMark)) {
 		data = []byte(unfold(string(data))) // a fold may lie within a character

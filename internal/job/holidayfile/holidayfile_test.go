@@ -3,6 +3,7 @@
 package holidayfile
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -106,6 +107,14 @@ func TestWorkbook(t *testing.T) {
 	}
 	if got := describe("Days.XLSX", data.Bytes()); got != "05-04Rest" {
 		t.Errorf("got %s", got)
+	}
+	_, err = book.NewSheet("2027")
+	data.Reset()
+	if err := errors.Join(err, book.SetCellValue("2027", "A1", "2027-01-04"), book.Write(data)); err != nil {
+		t.Fatal(err)
+	}
+	if got := describe("days.xlsx", data.Bytes()); !strings.Contains(got, `is read, not "2027"`) {
+		t.Errorf("with a second sheet: got %s", got)
 	}
 }
 

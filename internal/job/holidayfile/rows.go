@@ -80,12 +80,15 @@ func splitCSV(content string) []row {
 	return best
 }
 
-func readWorkbook(src table.Source) ([]row, error) {
-	lines, _, err := table.ReadSheet(src, table.Options{Head: table.Head{NoHeader: true}})
+func readWorkbook(src table.Source) (rows []row, warning string, err error) {
+	lines, warnings, err := table.ReadSheet(src, table.Options{Head: table.Head{NoHeader: true}})
 	if err != nil {
-		return nil, replaceHint(err)
+		return nil, "", replaceHint(err)
 	}
-	var rows []row
+	var messages []string
+	for _, w := range warnings { // without their hints, which are about keys of `map`
+		messages = append(messages, w.Msg)
+	}
 	for i, line := range strings.Split(string(lines), "\n") {
 		fields, _ := table.Dialect{Format: table.JSONLines}.Fields(nil, []byte(line)) // only an empty line fails
 		var cells []string
@@ -94,7 +97,7 @@ func readWorkbook(src table.Source) ([]row, error) {
 		}
 		rows = appendRow(rows, i+1, cells)
 	}
-	return rows, nil
+	return rows, strings.Join(messages, "; "), nil
 }
 
 // readRows takes a holiday from each row, from the first with a date on.
