@@ -139,9 +139,10 @@ type Server struct {
 	tags        *tagService
 	aws         *awsService
 
-	hub     *hub
-	points  *points.Cache
-	drivers []driver
+	hub    *hub
+	points *points.Cache
+	// drivers is a pointer because Server was released as a comparable type.
+	drivers *[]driver
 }
 
 // driver is work that the leader does on its own, outside the engine's loop. See the methods of Server.
@@ -217,16 +218,14 @@ func New(c Config) *Server {
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
 	}
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs}
-	s.drivers = append(s.drivers, flows.NewDriver(s.jobs.flows))
-	s.drivers = append(s.drivers, grower.New(c.Engine, cache, blobs))
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
-	s.drivers = append(s.drivers, s.Notifier)
+	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
-		s.drivers = append(s.drivers, s.schedules.driver)
+		*s.drivers = append(*s.drivers, s.schedules.driver)
 	}
 	return s
 }
@@ -261,14 +260,14 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 func (s *Server) Release(st *state.State, effects []state.Effect) {
 	s.Aws.release(effects)
 	s.hub.release(effects)
-	for _, d := range s.drivers {
+	for _, d := range *s.drivers {
 		d.Release(st, effects)
 	}
 }
 
 // Resume continues the work of the previous leader. Call it in a view when leadership begins.
 func (s *Server) Resume(st *state.State) {
-	for _, d := range s.drivers {
+	for _, d := range *s.drivers {
 		d.Resume(st)
 	}
 }
@@ -279,7 +278,7 @@ func (s *Server) Resume(st *state.State) {
 func (s *Server) Reset() {
 	s.hub.reset(request.ToStatus(engine.ErrNotLeader))
 	s.events.reset(request.ToStatus(engine.ErrNotLeader))
-	for _, d := range s.drivers {
+	for _, d := range *s.drivers {
 		d.Reset()
 	}
 	s.points.Clear()
@@ -290,7 +289,7 @@ func (s *Server) Reset() {
 // Close ends all watches. It does not wait for their calls to return.
 func (s *Server) Close() {
 	s.hub.close()
-	for _, d := range s.drivers {
+	for _, d := range *s.drivers {
 		d.Close()
 	}
 	s.jobs.planner.DropCachedPlan()
