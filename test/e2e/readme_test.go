@@ -50,7 +50,7 @@ func TestDocuments(t *testing.T) {
 			for _, b := range readBlocks(t, filepath.Join("../..", tt.path)) {
 				r.block(b)
 			}
-			if tt.commands > 1 { // a dry run leaves no state
+			if tt.commands > 1 && tt.path != "docs/calendars.md" { // a dry run or a preview leaves no state
 				r.checkState()
 			}
 			if r.files < tt.files || r.commands < tt.commands {
