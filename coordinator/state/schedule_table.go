@@ -93,6 +93,13 @@ func (t *ScheduleTable) Copy(key ScheduleKey) *volleyv1.ScheduleStatus {
 	}
 }
 
+// WasRunByHand reports whether the schedule of a job lists it as a manual run, or as one of a backfill.
+func (t *ScheduleTable) WasRunByHand(j *Job) bool {
+	s := t.byKey[ScheduleKey{j.Spec.GetFiring().GetUser(), j.Spec.GetFiring().GetSchedule()}]
+	matches := func(run *volleyv1.ScheduleRun) bool { return run.GetJob() == j.ID && !isOfTimetable(run) }
+	return slices.ContainsFunc(s.GetActive(), matches) || slices.ContainsFunc(s.GetHistory(), matches)
+}
+
 func (t *ScheduleTable) put(op *volleyv1.ScheduleStatus) error {
 	key := KeyOfSchedule(op)
 	if key.Name == "" {
@@ -217,7 +224,7 @@ func (t *ScheduleTable) applyChange(op *journalv1.ScheduleChange, job uint64) {
 		s.Queued = s.Queued[1:]
 	case op.GetTimetableError() != "":
 		s.TimetableError = op.GetTimetableError()
-		t.raiseFailure(s, s.TimetableError)
+		t.raise(s, "schedule.failed", s.TimetableError)
 	}
 	for _, run := range op.GetRuns() {
 		run = proto.CloneOf(run)
@@ -240,14 +247,32 @@ func (t *ScheduleTable) addRun(s *volleyv1.ScheduleStatus, run *volleyv1.Schedul
 	case run.Job != 0:
 		s.Active = append(s.Active, run)
 	case run.Outcome == volleyv1.RunOutcome_RUN_OUTCOME_REFUSED:
-		t.raiseFailure(s, "the run for "+run.Day+" was refused: "+run.Reason)
+		t.raise(s, "schedule.failed", "the run for "+run.Day+" was refused: "+run.Reason)
+	}
+	if text := describeNewGap(s.History, run); text != "" {
+		t.raise(s, "schedule.late", text)
 	}
 	appendToHistory(s, run)
 }
 
-func (t *ScheduleTable) raiseFailure(s *volleyv1.ScheduleStatus, text string) {
+// describeNewGap tells of the first run that a job has blocked, and of the first missed ones in a row; else "".
+func describeNewGap(history []*volleyv1.ScheduleRun, run *volleyv1.ScheduleRun) string {
+	hasSameReason := func(past *volleyv1.ScheduleRun) bool { return past.Reason == run.Reason } // it names the job
+	continuesRow := len(history) > 0 && history[len(history)-1].Outcome == run.Outcome
+	switch {
+	case run.Outcome == volleyv1.RunOutcome_RUN_OUTCOME_SKIPPED && !slices.ContainsFunc(history, hasSameReason):
+		return fmt.Sprintf("the run for %s was skipped: %s", run.Day, run.Reason)
+	case run.Outcome != volleyv1.RunOutcome_RUN_OUTCOME_MISSED || continuesRow:
+		return ""
+	case run.Repeats > 0:
+		return fmt.Sprintf("%d runs were missed, the last for %s: %s", run.Repeats+1, run.Day, run.Reason)
+	}
+	return fmt.Sprintf("the run for %s was missed: %s", run.Day, run.Reason)
+}
+
+func (t *ScheduleTable) raise(s *volleyv1.ScheduleStatus, occurrenceType, text string) {
 	name := strings.TrimPrefix(KeyOfSchedule(s).String(), "/")
-	t.step.raise(&journalv1.Occurrence{Type: "schedule.failed", Name: name, Text: text}, s.Schedule.GetSpec().GetNotify())
+	t.step.raise(&journalv1.Occurrence{Type: occurrenceType, Name: name, Text: text}, s.Schedule.GetSpec().GetNotify())
 }
 
 func (t *ScheduleTable) check() error {

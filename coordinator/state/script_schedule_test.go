@@ -74,3 +74,30 @@ func TestSchedulesAreBounded(t *testing.T) {
 		t.Errorf("%d queued and %d past runs, %v", len(one.Queued), len(one.History), err)
 	}
 }
+
+func TestGapsOfAScheduleAreToldOnce(t *testing.T) {
+	t.Parallel()
+	const skipped, missed = volleyv1.RunOutcome_RUN_OUTCOME_SKIPPED, volleyv1.RunOutcome_RUN_OUTCOME_MISSED
+	table, schedule := newScheduleTable(&applyContext{}, nil), &volleyv1.ScheduleStatus{}
+	for i, run := range []*volleyv1.ScheduleRun{
+		{Outcome: skipped, Reason: "job 1"},
+		{Outcome: skipped, Reason: "job 1"},
+		{Outcome: missed, Reason: "down", Repeats: 2},
+		{Outcome: missed, Reason: "down"},
+		{Outcome: skipped, Reason: "job 1"},
+		{Job: 2},
+		{Outcome: skipped, Reason: "job 2"},
+		{Outcome: missed, Reason: "down"},
+	} {
+		run.Day = fmt.Sprint(i)
+		table.addRun(schedule, run)
+	}
+	var got []string
+	for _, o := range table.step.raised {
+		got = append(got, o.GetText())
+	}
+	want := []string{"the run for 0 was skipped: job 1", "3 runs were missed, the last for 2: down", "the run for 6 was skipped: job 2", "the run for 7 was missed: down"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -33,6 +33,9 @@ type View struct {
 // NewView copies a job that is a flow.
 func NewView(st *state.State, j *state.Job) *View {
 	v := &View{id: j.ID, spec: j.Spec, isLive: j.Live(), run: flow.Run{State: j.FlowRun(), IsHeld: j.UnsatisfiedDependencies() > 0, Unchanged: map[uint64]bool{}}}
+	if st.Schedules().WasRunByHand(j) {
+		v.run.WaivedUntil = j.Created
+	}
 	for _, s := range v.run.State.GetSteps() {
 		if len(s.GetEarlierResults()) > 0 && s.GetState() == flow.Succeeded && s.GetStartedAt() == 0 {
 			v.run.Unchanged[s.GetJob()] = bytes.Equal(s.GetEarlierResults(), planner.IdentifyResults(st, s.GetJob()))

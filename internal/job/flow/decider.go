@@ -231,7 +231,7 @@ func (d *decider) checkLateness(i int) {
 	}
 	check := func(deadline, happenedAt int64, reason string) {
 		switch {
-		case deadline == 0 || d.steps[i].GetLate():
+		case deadline <= d.WaivedUntil || d.steps[i].GetLate():
 		case cmp.Or(happenedAt, d.now) > deadline:
 			d.recordChange(i, journalv1.StepChangeKind_STEP_CHANGE_KIND_LATE, reason)
 			d.steps[i] = proto.CloneOf(s)

@@ -34,6 +34,8 @@ type Run struct {
 	Day   calendar.Day
 	// IsHeld: the flow itself waits for a dependency.
 	IsHeld bool
+	// WaivedUntil: deadlines up to this time, in Unix milliseconds, make no step late.
+	WaivedUntil int64
 	// Unchanged has the jobs that have succeeded with the StepRun.earlier_results of their step.
 	Unchanged map[uint64]bool
 	// ValuesOf returns what `STEP.KEY` stands for, by key, if this job of the step has ended.
