@@ -110,7 +110,11 @@ func newNotifyRmCommand(a *app) *cobra.Command {
 		ValidArgsFunction: remoteCompleter(a, 0, offerReceivers),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return removeEach(cmd.Context(), a, args, func(s *session, name string) (string, error) {
-				return "receiver " + name + " is deleted", s.DeleteReceiver(cmd.Context(), name)
+				if err := s.DeleteReceiver(cmd.Context(), name); err != nil {
+					return "", err
+				}
+				warnOfSchedulesNaming(cmd.Context(), a, s, name)
+				return "receiver " + name + " is deleted", nil
 			})
 		},
 	}

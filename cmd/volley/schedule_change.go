@@ -65,6 +65,7 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 		if err := prepareJob(ctx, a, submitter, j); err != nil {
 			return err
 		}
+		old, _ := s.Schedule(ctx, j.Spec.GetName()) // there may be none
 		r, err := submitter.Schedule(ctx, j)
 		if err != nil {
 			return err
@@ -72,6 +73,9 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 		verb := "created"
 		if r.GetReplaced() {
 			verb = "replaced"
+			if dir := old.GetSchedule().GetSpec().GetSubmitDir(); dir != "" && dir != j.Spec.GetSubmitDir() {
+				verb += "; the old one was from another folder, " + render.Clean(dir)
+			}
 		}
 		fmt.Fprintf(a.out, "schedule %s %s\n%s", j.Spec.GetName(), verb, scheduleFacts(r.GetStatus(), a.outStyle()))
 	}

@@ -82,11 +82,19 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
+		warnOfMissingReceivers(ctx, a, s, found)
 		return found, warnIfSchedulesHeld(ctx, a, s)
 	}
 	return showCommand(a, c, "table, json or yaml", ask, func(s *volleyv1.ScheduleStatus, _ render.Format) error {
 		f, schedule := scheduleFacts(s, a.outStyle()), s.GetSchedule()
 		f.add("command", "%s", commandLine(schedule.GetSpec()))
+		f.add("folder", "%s", render.Clean(schedule.GetSpec().GetSubmitDir()))
+		var steps []string
+		for _, step := range schedule.GetSpec().GetFlow().GetSteps() {
+			steps = append(steps, step.GetName())
+		}
+		f.add("steps", "%s", render.Truncate(render.Clean(strings.Join(steps, ", ")), 400))
+		f.add("notify", "%s", render.Clean(strings.Join(receiversOfSchedule(s), ", ")))
 		f.add("AWS rule", "%s", schedule.GetAws().GetJson())
 		f.add("overlap", "%s", enumWord(schedule.GetOverlap(), "skip"))
 		f.add("missed", "%s", enumWord(schedule.GetMissed(), "last"))
