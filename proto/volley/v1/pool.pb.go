@@ -38,7 +38,10 @@ type Pool struct {
 	NodeLabels []*Label `protobuf:"bytes,6,rep,name=node_labels,json=nodeLabels,proto3" json:"node_labels,omitempty"`
 	Tags       []*Tag   `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
 	// What else an AWS Batch client has set, to give it back unchanged.
-	AwsJson       string `protobuf:"bytes,8,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	AwsJson string `protobuf:"bytes,8,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	// Not set: its workers are started by hand.
+	Provider      *Provider `protobuf:"bytes,9,opt,name=provider,proto3" json:"provider,omitempty"`
+	Scaling       *Scaling  `protobuf:"bytes,10,opt,name=scaling,proto3" json:"scaling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +132,20 @@ func (x *Pool) GetAwsJson() string {
 	return ""
 }
 
+func (x *Pool) GetProvider() *Provider {
+	if x != nil {
+		return x.Provider
+	}
+	return nil
+}
+
+func (x *Pool) GetScaling() *Scaling {
+	if x != nil {
+		return x.Scaling
+	}
+	return nil
+}
+
 type PoolInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Pool  *Pool                  `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -142,7 +159,16 @@ type PoolInfo struct {
 	UsedCpuMilli uint64 `protobuf:"varint,6,opt,name=used_cpu_milli,json=usedCpuMilli,proto3" json:"used_cpu_milli,omitempty"`
 	UsedGpuMilli uint64 `protobuf:"varint,7,opt,name=used_gpu_milli,json=usedGpuMilli,proto3" json:"used_gpu_milli,omitempty"`
 	// The queues that name it.
-	Queues        []string `protobuf:"bytes,8,rep,name=queues,proto3" json:"queues,omitempty"`
+	Queues []string `protobuf:"bytes,8,rep,name=queues,proto3" json:"queues,omitempty"`
+	// Machines of launches that have not ended, and those of them still to join.
+	Machines       uint32 `protobuf:"varint,9,opt,name=machines,proto3" json:"machines,omitempty"`
+	MachinesComing uint32 `protobuf:"varint,10,opt,name=machines_coming,json=machinesComing,proto3" json:"machines_coming,omitempty"`
+	// What its machines have cost: in all, and in the last 24 hours.
+	Cost        float64 `protobuf:"fixed64,11,opt,name=cost,proto3" json:"cost,omitempty"`
+	CostLastDay float64 `protobuf:"fixed64,12,opt,name=cost_last_day,json=costLastDay,proto3" json:"cost_last_day,omitempty"`
+	MachineMs   int64   `protobuf:"varint,13,opt,name=machine_ms,json=machineMs,proto3" json:"machine_ms,omitempty"`
+	// Why it launches nothing until ResumePool. Empty: it is not paused.
+	PausedReason  string `protobuf:"bytes,14,opt,name=paused_reason,json=pausedReason,proto3" json:"paused_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +257,48 @@ func (x *PoolInfo) GetQueues() []string {
 		return x.Queues
 	}
 	return nil
+}
+
+func (x *PoolInfo) GetMachines() uint32 {
+	if x != nil {
+		return x.Machines
+	}
+	return 0
+}
+
+func (x *PoolInfo) GetMachinesComing() uint32 {
+	if x != nil {
+		return x.MachinesComing
+	}
+	return 0
+}
+
+func (x *PoolInfo) GetCost() float64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+func (x *PoolInfo) GetCostLastDay() float64 {
+	if x != nil {
+		return x.CostLastDay
+	}
+	return 0
+}
+
+func (x *PoolInfo) GetMachineMs() int64 {
+	if x != nil {
+		return x.MachineMs
+	}
+	return 0
+}
+
+func (x *PoolInfo) GetPausedReason() string {
+	if x != nil {
+		return x.PausedReason
+	}
+	return ""
 }
 
 type PutPoolRequest struct {
@@ -499,11 +567,286 @@ func (*DeletePoolResponse) Descriptor() ([]byte, []int) {
 	return file_volley_v1_pool_proto_rawDescGZIP(), []int{7}
 }
 
+type TryPoolRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pool  *Pool                  `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	// Only describe the launch.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TryPoolRequest) Reset() {
+	*x = TryPoolRequest{}
+	mi := &file_volley_v1_pool_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TryPoolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TryPoolRequest) ProtoMessage() {}
+
+func (x *TryPoolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TryPoolRequest.ProtoReflect.Descriptor instead.
+func (*TryPoolRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TryPoolRequest) GetPool() *Pool {
+	if x != nil {
+		return x.Pool
+	}
+	return nil
+}
+
+func (x *TryPoolRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type TryPoolResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Offers []*Offer               `protobuf:"bytes,1,rep,name=offers,proto3" json:"offers,omitempty"`
+	// The script, pod or request of one launch.
+	Description   string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TryPoolResponse) Reset() {
+	*x = TryPoolResponse{}
+	mi := &file_volley_v1_pool_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TryPoolResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TryPoolResponse) ProtoMessage() {}
+
+func (x *TryPoolResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TryPoolResponse.ProtoReflect.Descriptor instead.
+func (*TryPoolResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TryPoolResponse) GetOffers() []*Offer {
+	if x != nil {
+		return x.Offers
+	}
+	return nil
+}
+
+func (x *TryPoolResponse) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+type ResumePoolRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePoolRequest) Reset() {
+	*x = ResumePoolRequest{}
+	mi := &file_volley_v1_pool_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePoolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePoolRequest) ProtoMessage() {}
+
+func (x *ResumePoolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePoolRequest.ProtoReflect.Descriptor instead.
+func (*ResumePoolRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ResumePoolRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ResumePoolResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePoolResponse) Reset() {
+	*x = ResumePoolResponse{}
+	mi := &file_volley_v1_pool_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePoolResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePoolResponse) ProtoMessage() {}
+
+func (x *ResumePoolResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePoolResponse.ProtoReflect.Descriptor instead.
+func (*ResumePoolResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{11}
+}
+
+type ListLaunchesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLaunchesRequest) Reset() {
+	*x = ListLaunchesRequest{}
+	mi := &file_volley_v1_pool_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLaunchesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLaunchesRequest) ProtoMessage() {}
+
+func (x *ListLaunchesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLaunchesRequest.ProtoReflect.Descriptor instead.
+func (*ListLaunchesRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListLaunchesRequest) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+type ListLaunchesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest first.
+	Launches      []*Launch `protobuf:"bytes,1,rep,name=launches,proto3" json:"launches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLaunchesResponse) Reset() {
+	*x = ListLaunchesResponse{}
+	mi := &file_volley_v1_pool_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLaunchesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLaunchesResponse) ProtoMessage() {}
+
+func (x *ListLaunchesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_pool_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLaunchesResponse.ProtoReflect.Descriptor instead.
+func (*ListLaunchesResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_pool_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListLaunchesResponse) GetLaunches() []*Launch {
+	if x != nil {
+		return x.Launches
+	}
+	return nil
+}
+
 var File_volley_v1_pool_proto protoreflect.FileDescriptor
 
 const file_volley_v1_pool_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/pool.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xe4\x02\n" +
+	"\x14volley/v1/pool.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x18volley/v1/provider.proto\x1a\x13volley/v1/tag.proto\"\xcf\x03\n" +
 	"\x04Pool\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12 \n" +
 	"\bdisabled\x18\x02 \x01(\bB\x04\x80\xd3\x18\aR\bdisabled\x12-\n" +
@@ -513,9 +856,12 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\vnode_labels\x18\x06 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\n" +
 	"nodeLabels\x12(\n" +
 	"\x04tags\x18\a \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
-	"\baws_json\x18\b \x01(\tB\x04\x80\xd3\x18\aR\aawsJsonB\x10\n" +
+	"\baws_json\x18\b \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x125\n" +
+	"\bprovider\x18\t \x01(\v2\x13.volley.v1.ProviderB\x04\x80\xd3\x18\bR\bprovider\x122\n" +
+	"\ascaling\x18\n" +
+	" \x01(\v2\x12.volley.v1.ScalingB\x04\x80\xd3\x18\bR\ascalingB\x10\n" +
 	"\x0e_max_cpu_milliB\x10\n" +
-	"\x0e_max_gpu_milli\"\x83\x02\n" +
+	"\x0e_max_gpu_milli\"\xc4\x03\n" +
 	"\bPoolInfo\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12\x1e\n" +
 	"\n" +
@@ -526,7 +872,15 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\tgpu_milli\x18\x05 \x01(\x04R\bgpuMilli\x12$\n" +
 	"\x0eused_cpu_milli\x18\x06 \x01(\x04R\fusedCpuMilli\x12$\n" +
 	"\x0eused_gpu_milli\x18\a \x01(\x04R\fusedGpuMilli\x12\x16\n" +
-	"\x06queues\x18\b \x03(\tR\x06queues\"\x82\x01\n" +
+	"\x06queues\x18\b \x03(\tR\x06queues\x12\x1a\n" +
+	"\bmachines\x18\t \x01(\rR\bmachines\x12'\n" +
+	"\x0fmachines_coming\x18\n" +
+	" \x01(\rR\x0emachinesComing\x12\x12\n" +
+	"\x04cost\x18\v \x01(\x01R\x04cost\x12\"\n" +
+	"\rcost_last_day\x18\f \x01(\x01R\vcostLastDay\x12\x1d\n" +
+	"\n" +
+	"machine_ms\x18\r \x01(\x03R\tmachineMs\x12#\n" +
+	"\rpaused_reason\x18\x0e \x01(\tR\fpausedReason\"\x82\x01\n" +
 	"\x0ePutPoolRequest\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +
@@ -538,12 +892,29 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\x05pools\x18\x01 \x03(\v2\x13.volley.v1.PoolInfoR\x05pools\"'\n" +
 	"\x11DeletePoolRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
-	"\x12DeletePoolResponse2\xec\x01\n" +
+	"\x12DeletePoolResponse\"N\n" +
+	"\x0eTryPoolRequest\x12#\n" +
+	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"]\n" +
+	"\x0fTryPoolResponse\x12(\n" +
+	"\x06offers\x18\x01 \x03(\v2\x10.volley.v1.OfferR\x06offers\x12 \n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\"'\n" +
+	"\x11ResumePoolRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
+	"\x12ResumePoolResponse\")\n" +
+	"\x13ListLaunchesRequest\x12\x12\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\"E\n" +
+	"\x14ListLaunchesResponse\x12-\n" +
+	"\blaunches\x18\x01 \x03(\v2\x11.volley.v1.LaunchR\blaunches2\xd4\x03\n" +
 	"\vPoolService\x12E\n" +
 	"\aPutPool\x12\x19.volley.v1.PutPoolRequest\x1a\x1a.volley.v1.PutPoolResponse\"\x03\x90\x02\x02\x12K\n" +
 	"\tListPools\x12\x1b.volley.v1.ListPoolsRequest\x1a\x1c.volley.v1.ListPoolsResponse\"\x03\x90\x02\x01\x12I\n" +
 	"\n" +
-	"DeletePool\x12\x1c.volley.v1.DeletePoolRequest\x1a\x1d.volley.v1.DeletePoolResponseB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"DeletePool\x12\x1c.volley.v1.DeletePoolRequest\x1a\x1d.volley.v1.DeletePoolResponse\x12@\n" +
+	"\aTryPool\x12\x19.volley.v1.TryPoolRequest\x1a\x1a.volley.v1.TryPoolResponse\x12N\n" +
+	"\n" +
+	"ResumePool\x12\x1c.volley.v1.ResumePoolRequest\x1a\x1d.volley.v1.ResumePoolResponse\"\x03\x90\x02\x02\x12T\n" +
+	"\fListLaunches\x12\x1e.volley.v1.ListLaunchesRequest\x1a\x1f.volley.v1.ListLaunchesResponse\"\x03\x90\x02\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_pool_proto_rawDescOnce sync.Once
@@ -557,39 +928,60 @@ func file_volley_v1_pool_proto_rawDescGZIP() []byte {
 	return file_volley_v1_pool_proto_rawDescData
 }
 
-var file_volley_v1_pool_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_volley_v1_pool_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_volley_v1_pool_proto_goTypes = []any{
-	(*Pool)(nil),               // 0: volley.v1.Pool
-	(*PoolInfo)(nil),           // 1: volley.v1.PoolInfo
-	(*PutPoolRequest)(nil),     // 2: volley.v1.PutPoolRequest
-	(*PutPoolResponse)(nil),    // 3: volley.v1.PutPoolResponse
-	(*ListPoolsRequest)(nil),   // 4: volley.v1.ListPoolsRequest
-	(*ListPoolsResponse)(nil),  // 5: volley.v1.ListPoolsResponse
-	(*DeletePoolRequest)(nil),  // 6: volley.v1.DeletePoolRequest
-	(*DeletePoolResponse)(nil), // 7: volley.v1.DeletePoolResponse
-	(*Label)(nil),              // 8: volley.v1.Label
-	(*Tag)(nil),                // 9: volley.v1.Tag
-	(PutMode)(0),               // 10: volley.v1.PutMode
+	(*Pool)(nil),                 // 0: volley.v1.Pool
+	(*PoolInfo)(nil),             // 1: volley.v1.PoolInfo
+	(*PutPoolRequest)(nil),       // 2: volley.v1.PutPoolRequest
+	(*PutPoolResponse)(nil),      // 3: volley.v1.PutPoolResponse
+	(*ListPoolsRequest)(nil),     // 4: volley.v1.ListPoolsRequest
+	(*ListPoolsResponse)(nil),    // 5: volley.v1.ListPoolsResponse
+	(*DeletePoolRequest)(nil),    // 6: volley.v1.DeletePoolRequest
+	(*DeletePoolResponse)(nil),   // 7: volley.v1.DeletePoolResponse
+	(*TryPoolRequest)(nil),       // 8: volley.v1.TryPoolRequest
+	(*TryPoolResponse)(nil),      // 9: volley.v1.TryPoolResponse
+	(*ResumePoolRequest)(nil),    // 10: volley.v1.ResumePoolRequest
+	(*ResumePoolResponse)(nil),   // 11: volley.v1.ResumePoolResponse
+	(*ListLaunchesRequest)(nil),  // 12: volley.v1.ListLaunchesRequest
+	(*ListLaunchesResponse)(nil), // 13: volley.v1.ListLaunchesResponse
+	(*Label)(nil),                // 14: volley.v1.Label
+	(*Tag)(nil),                  // 15: volley.v1.Tag
+	(*Provider)(nil),             // 16: volley.v1.Provider
+	(*Scaling)(nil),              // 17: volley.v1.Scaling
+	(PutMode)(0),                 // 18: volley.v1.PutMode
+	(*Offer)(nil),                // 19: volley.v1.Offer
+	(*Launch)(nil),               // 20: volley.v1.Launch
 }
 var file_volley_v1_pool_proto_depIdxs = []int32{
-	8,  // 0: volley.v1.Pool.node_labels:type_name -> volley.v1.Label
-	9,  // 1: volley.v1.Pool.tags:type_name -> volley.v1.Tag
-	0,  // 2: volley.v1.PoolInfo.pool:type_name -> volley.v1.Pool
-	0,  // 3: volley.v1.PutPoolRequest.pool:type_name -> volley.v1.Pool
-	10, // 4: volley.v1.PutPoolRequest.mode:type_name -> volley.v1.PutMode
-	0,  // 5: volley.v1.PutPoolResponse.pool:type_name -> volley.v1.Pool
-	1,  // 6: volley.v1.ListPoolsResponse.pools:type_name -> volley.v1.PoolInfo
-	2,  // 7: volley.v1.PoolService.PutPool:input_type -> volley.v1.PutPoolRequest
-	4,  // 8: volley.v1.PoolService.ListPools:input_type -> volley.v1.ListPoolsRequest
-	6,  // 9: volley.v1.PoolService.DeletePool:input_type -> volley.v1.DeletePoolRequest
-	3,  // 10: volley.v1.PoolService.PutPool:output_type -> volley.v1.PutPoolResponse
-	5,  // 11: volley.v1.PoolService.ListPools:output_type -> volley.v1.ListPoolsResponse
-	7,  // 12: volley.v1.PoolService.DeletePool:output_type -> volley.v1.DeletePoolResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	14, // 0: volley.v1.Pool.node_labels:type_name -> volley.v1.Label
+	15, // 1: volley.v1.Pool.tags:type_name -> volley.v1.Tag
+	16, // 2: volley.v1.Pool.provider:type_name -> volley.v1.Provider
+	17, // 3: volley.v1.Pool.scaling:type_name -> volley.v1.Scaling
+	0,  // 4: volley.v1.PoolInfo.pool:type_name -> volley.v1.Pool
+	0,  // 5: volley.v1.PutPoolRequest.pool:type_name -> volley.v1.Pool
+	18, // 6: volley.v1.PutPoolRequest.mode:type_name -> volley.v1.PutMode
+	0,  // 7: volley.v1.PutPoolResponse.pool:type_name -> volley.v1.Pool
+	1,  // 8: volley.v1.ListPoolsResponse.pools:type_name -> volley.v1.PoolInfo
+	0,  // 9: volley.v1.TryPoolRequest.pool:type_name -> volley.v1.Pool
+	19, // 10: volley.v1.TryPoolResponse.offers:type_name -> volley.v1.Offer
+	20, // 11: volley.v1.ListLaunchesResponse.launches:type_name -> volley.v1.Launch
+	2,  // 12: volley.v1.PoolService.PutPool:input_type -> volley.v1.PutPoolRequest
+	4,  // 13: volley.v1.PoolService.ListPools:input_type -> volley.v1.ListPoolsRequest
+	6,  // 14: volley.v1.PoolService.DeletePool:input_type -> volley.v1.DeletePoolRequest
+	8,  // 15: volley.v1.PoolService.TryPool:input_type -> volley.v1.TryPoolRequest
+	10, // 16: volley.v1.PoolService.ResumePool:input_type -> volley.v1.ResumePoolRequest
+	12, // 17: volley.v1.PoolService.ListLaunches:input_type -> volley.v1.ListLaunchesRequest
+	3,  // 18: volley.v1.PoolService.PutPool:output_type -> volley.v1.PutPoolResponse
+	5,  // 19: volley.v1.PoolService.ListPools:output_type -> volley.v1.ListPoolsResponse
+	7,  // 20: volley.v1.PoolService.DeletePool:output_type -> volley.v1.DeletePoolResponse
+	9,  // 21: volley.v1.PoolService.TryPool:output_type -> volley.v1.TryPoolResponse
+	11, // 22: volley.v1.PoolService.ResumePool:output_type -> volley.v1.ResumePoolResponse
+	13, // 23: volley.v1.PoolService.ListLaunches:output_type -> volley.v1.ListLaunchesResponse
+	18, // [18:24] is the sub-list for method output_type
+	12, // [12:18] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_pool_proto_init() }
@@ -599,6 +991,8 @@ func file_volley_v1_pool_proto_init() {
 	}
 	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
+	file_volley_v1_launch_proto_init()
+	file_volley_v1_provider_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_pool_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
@@ -607,7 +1001,7 @@ func file_volley_v1_pool_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_pool_proto_rawDesc), len(file_volley_v1_pool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

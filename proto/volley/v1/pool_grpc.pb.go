@@ -19,9 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	PoolService_PutPool_FullMethodName    = "/volley.v1.PoolService/PutPool"
-	PoolService_ListPools_FullMethodName  = "/volley.v1.PoolService/ListPools"
-	PoolService_DeletePool_FullMethodName = "/volley.v1.PoolService/DeletePool"
+	PoolService_PutPool_FullMethodName      = "/volley.v1.PoolService/PutPool"
+	PoolService_ListPools_FullMethodName    = "/volley.v1.PoolService/ListPools"
+	PoolService_DeletePool_FullMethodName   = "/volley.v1.PoolService/DeletePool"
+	PoolService_TryPool_FullMethodName      = "/volley.v1.PoolService/TryPool"
+	PoolService_ResumePool_FullMethodName   = "/volley.v1.PoolService/ResumePool"
+	PoolService_ListLaunches_FullMethodName = "/volley.v1.PoolService/ListLaunches"
 )
 
 // PoolServiceClient is the client API for PoolService service.
@@ -41,6 +44,13 @@ type PoolServiceClient interface {
 	// Removes the settings. FAILED_PRECONDITION while a queue names the pool, and
 	// for the built-in pool.
 	DeletePool(ctx context.Context, in *DeletePoolRequest, opts ...grpc.CallOption) (*DeletePoolResponse, error)
+	// Asks the provider of a pool, which need not exist, whether it would accept
+	// a launch. FAILED_PRECONDITION has its refusal.
+	TryPool(ctx context.Context, in *TryPoolRequest, opts ...grpc.CallOption) (*TryPoolResponse, error)
+	// Lets a pool launch again that has paused itself.
+	ResumePool(ctx context.Context, in *ResumePoolRequest, opts ...grpc.CallOption) (*ResumePoolResponse, error)
+	// Lists the launches of a pool that have not ended, and the latest that have.
+	ListLaunches(ctx context.Context, in *ListLaunchesRequest, opts ...grpc.CallOption) (*ListLaunchesResponse, error)
 }
 
 type poolServiceClient struct {
@@ -81,6 +91,36 @@ func (c *poolServiceClient) DeletePool(ctx context.Context, in *DeletePoolReques
 	return out, nil
 }
 
+func (c *poolServiceClient) TryPool(ctx context.Context, in *TryPoolRequest, opts ...grpc.CallOption) (*TryPoolResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TryPoolResponse)
+	err := c.cc.Invoke(ctx, PoolService_TryPool_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *poolServiceClient) ResumePool(ctx context.Context, in *ResumePoolRequest, opts ...grpc.CallOption) (*ResumePoolResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumePoolResponse)
+	err := c.cc.Invoke(ctx, PoolService_ResumePool_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *poolServiceClient) ListLaunches(ctx context.Context, in *ListLaunchesRequest, opts ...grpc.CallOption) (*ListLaunchesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListLaunchesResponse)
+	err := c.cc.Invoke(ctx, PoolService_ListLaunches_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PoolServiceServer is the server API for PoolService service.
 // All implementations must embed UnimplementedPoolServiceServer
 // for forward compatibility.
@@ -98,6 +138,13 @@ type PoolServiceServer interface {
 	// Removes the settings. FAILED_PRECONDITION while a queue names the pool, and
 	// for the built-in pool.
 	DeletePool(context.Context, *DeletePoolRequest) (*DeletePoolResponse, error)
+	// Asks the provider of a pool, which need not exist, whether it would accept
+	// a launch. FAILED_PRECONDITION has its refusal.
+	TryPool(context.Context, *TryPoolRequest) (*TryPoolResponse, error)
+	// Lets a pool launch again that has paused itself.
+	ResumePool(context.Context, *ResumePoolRequest) (*ResumePoolResponse, error)
+	// Lists the launches of a pool that have not ended, and the latest that have.
+	ListLaunches(context.Context, *ListLaunchesRequest) (*ListLaunchesResponse, error)
 	mustEmbedUnimplementedPoolServiceServer()
 }
 
@@ -116,6 +163,15 @@ func (UnimplementedPoolServiceServer) ListPools(context.Context, *ListPoolsReque
 }
 func (UnimplementedPoolServiceServer) DeletePool(context.Context, *DeletePoolRequest) (*DeletePoolResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeletePool not implemented")
+}
+func (UnimplementedPoolServiceServer) TryPool(context.Context, *TryPoolRequest) (*TryPoolResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TryPool not implemented")
+}
+func (UnimplementedPoolServiceServer) ResumePool(context.Context, *ResumePoolRequest) (*ResumePoolResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumePool not implemented")
+}
+func (UnimplementedPoolServiceServer) ListLaunches(context.Context, *ListLaunchesRequest) (*ListLaunchesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListLaunches not implemented")
 }
 func (UnimplementedPoolServiceServer) mustEmbedUnimplementedPoolServiceServer() {}
 func (UnimplementedPoolServiceServer) testEmbeddedByValue()                     {}
@@ -192,6 +248,60 @@ func _PoolService_DeletePool_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PoolService_TryPool_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TryPoolRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PoolServiceServer).TryPool(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PoolService_TryPool_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PoolServiceServer).TryPool(ctx, req.(*TryPoolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PoolService_ResumePool_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumePoolRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PoolServiceServer).ResumePool(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PoolService_ResumePool_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PoolServiceServer).ResumePool(ctx, req.(*ResumePoolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PoolService_ListLaunches_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListLaunchesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PoolServiceServer).ListLaunches(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PoolService_ListLaunches_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PoolServiceServer).ListLaunches(ctx, req.(*ListLaunchesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PoolService_ServiceDesc is the grpc.ServiceDesc for PoolService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -210,6 +320,18 @@ var PoolService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeletePool",
 			Handler:    _PoolService_DeletePool_Handler,
+		},
+		{
+			MethodName: "TryPool",
+			Handler:    _PoolService_TryPool_Handler,
+		},
+		{
+			MethodName: "ResumePool",
+			Handler:    _PoolService_ResumePool_Handler,
+		},
+		{
+			MethodName: "ListLaunches",
+			Handler:    _PoolService_ListLaunches_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1328,7 +1328,9 @@ type Hello struct {
 	KnowsAwsJobs bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
 	// It knows the fields with since_format 8. Other workers get no tasks of jobs
 	// that need one. A coordinator that does not know this field keeps it.
-	KnowsFormat8  bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	// The launch that has started it. Empty: it was started by hand.
+	LaunchId      string `protobuf:"bytes,41,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1515,6 +1517,13 @@ func (x *Hello) GetKnowsFormat8() bool {
 		return x.KnowsFormat8
 	}
 	return false
+}
+
+func (x *Hello) GetLaunchId() string {
+	if x != nil {
+		return x.LaunchId
+	}
+	return ""
 }
 
 // HeldLease is the worker's state of one lease.
@@ -3954,7 +3963,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xf7\x05\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x9a\x06\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3978,7 +3987,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
 	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
 	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x12#\n" +
-	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\"|\n" +
+	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12!\n" +
+	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +

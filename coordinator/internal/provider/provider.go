@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package provider
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Provider starts and ends the machines of one pool. It is safe for concurrent use on different launches.
+type Provider interface {
+	// Offers lists the kinds of machine, the preferred ones first.
+	Offers(ctx context.Context) ([]*volleyv1.Offer, error)
+	// Describe returns the script, pod or request that Start would send, without the token.
+	Describe(ctx context.Context, request Request) (string, error)
+	// Try fails if Start would be refused for the pool's settings. It leaves nothing running.
+	Try(ctx context.Context, request Request) error
+	// Start asks for all machines of a launch or none, and does not wait for them. If the launch exists, it
+	// returns its status. After ErrNoCapacity or ErrSettings nothing was started; after any other error
+	// that is unknown, and the caller repeats the call.
+	Start(ctx context.Context, request Request) (Status, error)
+	// List returns all launches of this cluster and pool that exist, and may add some that have ended.
+	// One that was just started may be missing. It fails rather than return a part.
+	List(ctx context.Context) ([]Status, error)
+	// End ends the machines of a launch and removes what Start has made. An unknown launch is no error.
+	End(ctx context.Context, launchID string) error
+	// Close frees what this process holds, and ends no launch.
+	Close() error
+}
+
+var (
+	// ErrNoCapacity says that an offer cannot be had now. Another one may.
+	ErrNoCapacity = errors.New("no capacity")
+	// ErrSettings says that nothing can be started until somebody corrects a setting or a permission.
+	ErrSettings = errors.New("refused")
+)
+
+// Config is what the New of every provider takes. New checks the settings and calls nobody.
+type Config struct {
+	// Cluster tells this cluster's machines from those of others: at most 16 of a-z and 0-9.
+	Cluster  string
+	Pool     string
+	Settings *volleyv1.Provider
+	// Dir is a private directory of the pool on this coordinator. It may not exist yet.
+	Dir string
+	Log *slog.Logger
+}
+
+// Request is a launch, and what its workers need to join.
+type Request struct {
+	Launch *volleyv1.Launch
+	// Token admits the workers of this launch. It must appear in no command line or pod specification.
+	Token string
+	// JoinAddrs are the addresses of the coordinators, host:port, this one first.
+	JoinAddrs []string
+	// WorkerFlags are the flags of `volley worker` that follow from pool and offer, the user's own last.
+	WorkerFlags []string
+}
+
+// WorkerArgs returns the arguments of `volley` on each machine. The token file "-" is standard input.
+func (r Request) WorkerArgs(tokenFile string) []string {
+	args := []string{"worker", "--launch", r.Launch.GetId(), "--join", strings.Join(r.JoinAddrs, ","), "--token-file", tokenFile}
+	return append(args, r.WorkerFlags...)
+}
+
+// Phase is how far a launch has come, as its provider sees it.
+type Phase int
+
+// The phases of a launch. Only a started one costs money.
+const (
+	Queued Phase = iota
+	Started
+	Ended
+)
+
+// Status is what a provider knows of a launch.
+type Status struct {
+	LaunchID string
+	// ProviderID is the name under which a user finds it there.
+	ProviderID string
+	Phase      Phase
+	// Reason says why it is queued or has ended, with the worker's last lines if they are known.
+	Reason string
+	// ExpectedAt is when a queued launch may start. Zero: unknown.
+	ExpectedAt time.Time
+}
