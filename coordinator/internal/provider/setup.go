@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package provider
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+// setupScript takes the setup, and the names that it exports literally. These, and search paths, are passed on
+// even if they have not changed: a job of Slurm begins with its submitter's variables, who may have done the same setup.
+const setupScript = `export VOLLEY_STARTED_AT="${VOLLEY_STARTED_AT:-$(date +%%s)}"
+volley_before=$(echo; command -p env; echo .)
+volley_changed() {
+  command -p env | while IFS= read -r volley_line; do
+    volley_name=${volley_line%%%%=*}
+    case $volley_name in
+    *[!A-Za-z0-9_]* | _ | PWD | OLDPWD | SHLVL | VOLLEY_* | volley_*) continue ;;
+    *PATH) ;;
+    *) case $volley_before in *"
+$volley_line
+"*) continue ;; esac ;;
+    esac
+    printf ' %%s' "$volley_name"
+  done
+}
+{ :
+%s
+} </dev/null
+export VOLLEY_TASK_ENV="${VOLLEY_TASK_ENV:-}%s$(volley_changed)"
+`
+
+var exportRE = lazyregexp.New(`^[ \t]*export[ \t]+(\w+)`)
+
+// SetupScript returns lines for a POSIX shell that run a pool's setup without standard input. A worker that the
+// shell starts afterwards gives its tasks what the setup has exported, and counts --max-runtime from before it.
+func SetupScript(setup string) string {
+	if strings.TrimSpace(setup) == "" {
+		return ""
+	}
+	setup = strings.ReplaceAll(setup, "\r\n", "\n")
+	var names strings.Builder
+	for statement := range strings.Lines(setup) {
+		if m := exportRE.FindStringSubmatch(statement); m != nil {
+			names.WriteString(" " + m[1])
+		}
+	}
+	return fmt.Sprintf(setupScript, setup, names.String())
+}
