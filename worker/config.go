@@ -47,6 +47,12 @@ type Config struct {
 	Devices OpenDevices
 	// Pool and Zone of the node. A pool in the worker's certificate takes precedence.
 	Pool, Zone string
+	// Launch is the id of the launch by which a pool has started this worker. Such a worker leaves when its
+	// node is drained and has no tasks. Default: it was started by hand.
+	Launch string
+	// IdleExit ends Run after that time with a coordinator and without tasks, LostExit after that time
+	// without a coordinator. Default: never.
+	IdleExit, LostExit time.Duration
 	// HTTP is the address on which metrics are served. Default: none.
 	HTTP   string
 	Labels []*volleyv1.Label

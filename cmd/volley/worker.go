@@ -52,6 +52,7 @@ type workerOptions struct {
 	sandbox     sandboxOptions
 	gossip      gossipOptions
 	peer        string
+	launch      launchOptions
 }
 
 func newWorkerCommand(a *app) *cobra.Command {

@@ -80,6 +80,7 @@ type Identity struct {
 	// revokedExpire is the time by which all certificates that Revoked refuses have expired.
 	revokedExpire int64
 	TokenID       string
+	LaunchID      string // of a worker that a pool has started
 	keyHash       []byte // nil: the newest certificate was not issued for a token
 }
 
@@ -196,7 +197,7 @@ func (a *Access) apply(e *journalv1.Access, now int64, emit func(Effect), submit
 	case *journalv1.Access_TokenRevoke:
 		return a.revokeToken(op.TokenRevoke, now)
 	case *journalv1.Access_IdentityIssue:
-		return a.issueIdentity(op.IdentityIssue)
+		return a.issueIdentity(op.IdentityIssue, now, emit)
 	case *journalv1.Access_IdentityRevoke:
 		return a.revokeIdentity(op.IdentityRevoke, now, emit)
 	case *journalv1.Access_Purge:
@@ -276,7 +277,7 @@ func (a *Access) revokeToken(op *journalv1.TokenRevoke, now int64) error {
 }
 
 // issueIdentity records a certificate that was issued without a token.
-func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
+func (a *Access) issueIdentity(op *journalv1.IdentityIssue, now int64, emit func(Effect)) error {
 	if op.GetRole() == "" || op.GetName() == "" || op.GetSerial() == "" {
 		return fmt.Errorf("issue a certificate: %w: %s/%s, serial %q", ErrInvalid, op.GetRole(), op.GetName(), op.GetSerial())
 	}
@@ -286,14 +287,47 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
 		return fmt.Errorf("issue a certificate for %s: %w: the previous one is revoked", n, ErrConflict)
 	}
 	next := &Identity{IdentityName: n, Pool: op.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt()}
-	next.Groups, next.Leads = op.GetGroups(), op.GetLeads()
-	if i := a.identities[n]; i != nil && i.Serial != "" {
-		next.TokenID, next.Groups, next.Leads, next.Earlier = i.TokenID, i.Groups, i.Leads, i.Earlier
+	next.Groups, next.Leads, next.LaunchID = op.GetGroups(), op.GetLeads(), op.GetLaunchId()
+	if i := a.identities[n]; i != nil && i.Serial != "" && next.LaunchID == "" {
+		if i.LaunchID != "" && i.Issued <= i.Revoked {
+			return fmt.Errorf("issue a certificate for %s: %w: its part in the launch has ended", n, ErrConflict)
+		}
+		next.LaunchID, next.TokenID, next.Groups, next.Leads, next.Earlier = i.LaunchID, i.TokenID, i.Groups, i.Leads, i.Earlier
 		if len(i.Earlier.Groups) > 0 && (!slices.Equal(op.GetGroups(), i.Groups) || !slices.Equal(op.GetLeads(), i.Leads)) {
 			next.Earlier.Until = max(next.Earlier.Until, op.GetExpiresAt()) // an earlier certificate is renewed
 		}
 	}
-	return a.replaceIdentity(next)
+	if err := a.replaceIdentity(next); err != nil {
+		return err
+	}
+	if replaced := a.identities[IdentityName{n.Role, op.GetReplacesName()}]; replaced != nil {
+		a.revokeLaunched(replaced, now, emit)
+	}
+	return nil
+}
+
+// OfLaunch returns the workers of a launch that are not revoked, the one with the oldest certificate first.
+func (a *Access) OfLaunch(id string) (workers []*Identity) {
+	for _, i := range a.identities {
+		if i.LaunchID == id && i.Issued > i.Revoked {
+			workers = append(workers, i)
+		}
+	}
+	slices.SortFunc(workers, func(a, b *Identity) int { return cmp.Or(cmp.Compare(a.Issued, b.Issued), cmp.Compare(a.Name, b.Name)) })
+	return workers
+}
+
+// revokeLaunch revokes the certificates of a launch that has ended.
+func (a *Access) revokeLaunch(id string, now int64, emit func(Effect)) {
+	for _, i := range a.OfLaunch(id) {
+		a.revokeLaunched(i, now, emit)
+	}
+}
+
+// revokeLaunched also covers a certificate from a leader whose clock was ahead.
+func (a *Access) revokeLaunched(i *Identity, now int64, emit func(Effect)) {
+	op := &journalv1.IdentityRevoke{Role: i.Role, Name: i.Name, KeepUntil: i.Expires}
+	_ = a.revokeIdentity(op, max(now, i.Issued), emit) // it fails only without a name
 }
 
 // replaceIdentity stores an identity with a newer certificate. Revocations of its name stay in
@@ -424,7 +458,7 @@ func (a *Access) snapshot() *journalv1.SnapshotAccess {
 		m.Identities = append(m.Identities, &journalv1.SnapshotIdentity{
 			Role: i.Role, Name: i.Name, Pool: i.Pool, Serial: i.Serial, IssuedAt: i.Issued, ExpiresAt: i.Expires,
 			RevokedAt: i.Revoked, KeepUntil: i.revokedExpire, TokenId: i.TokenID, KeyHash: i.keyHash, Groups: i.Groups, Leads: i.Leads,
-			EarlierGroups: i.Earlier.Groups, EarlierLeads: i.Earlier.Leads, EarlierUntil: i.Earlier.Until,
+			EarlierGroups: i.Earlier.Groups, EarlierLeads: i.Earlier.Leads, EarlierUntil: i.Earlier.Until, LaunchId: i.LaunchID,
 		})
 	}
 	for _, serial := range slices.Sorted(maps.Keys(a.revokedSerials)) {
@@ -451,7 +485,7 @@ func (a *Access) restore(m *journalv1.SnapshotAccess) error {
 		}
 		a.identities[n] = &Identity{
 			IdentityName: n, Pool: i.GetPool(), Serial: i.GetSerial(), Issued: i.GetIssuedAt(), Expires: i.GetExpiresAt(),
-			Revoked: i.GetRevokedAt(), revokedExpire: i.GetKeepUntil(), TokenID: i.GetTokenId(), keyHash: i.GetKeyHash(),
+			Revoked: i.GetRevokedAt(), revokedExpire: i.GetKeepUntil(), TokenID: i.GetTokenId(), keyHash: i.GetKeyHash(), LaunchID: i.GetLaunchId(),
 			Groups: i.GetGroups(), Leads: i.GetLeads(), Earlier: EarlierGroups{i.GetEarlierGroups(), i.GetEarlierLeads(), i.GetEarlierUntil()},
 		}
 	}

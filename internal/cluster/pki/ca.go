@@ -153,6 +153,16 @@ func (ca *CA) Fingerprint() Fingerprint { return FingerprintOf(ca.cert) }
 // them can act as any member of the cluster.
 func (ca *CA) Export() ([]byte, error) { return encodeKeyAndChain(ca.key, ca.cert) }
 
+// LaunchToken returns the token that admits the workers of a launch. It is derived from the authority's key,
+// so it is the same on every coordinator, and in no journal or backup.
+func (ca *CA) LaunchToken(launchID, pool string) (Token, error) {
+	key, err := ca.DeriveKey(fmt.Sprintf("volley launch token v1 %q %q", launchID, pool))
+	if err != nil {
+		return Token{}, err
+	}
+	return tokenFromBytes(key, ca.Fingerprint()), nil
+}
+
 // maxRequestSize is in bytes, far above any CSR with an accepted kind of key.
 const maxRequestSize = 8 << 10
 

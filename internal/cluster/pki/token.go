@@ -30,6 +30,7 @@ type Token struct {
 
 const (
 	tokenPrefix = "volley1"
+	idSize      = 6
 	secretSize  = 24
 	checkSize   = 6
 )
@@ -45,12 +46,14 @@ var ErrToken = errors.New("not a join token, or not copied as it was printed")
 
 // NewToken makes a token of a cluster.
 func NewToken(ca Fingerprint) Token {
-	var b [6]byte
-	secret := make([]byte, secretSize)
+	b := make([]byte, idSize+secretSize)
 	// crypto/rand.Read does not fail: it ends the program instead.
-	_, _ = rand.Read(b[:])
-	_, _ = rand.Read(secret)
-	return Token{ID: strings.TrimRight(tokenIDCode.EncodeToString(b[:]), "="), Secret: secret, CA: ca}
+	_, _ = rand.Read(b)
+	return tokenFromBytes(b, ca)
+}
+
+func tokenFromBytes(b []byte, ca Fingerprint) Token {
+	return Token{ID: strings.TrimRight(tokenIDCode.EncodeToString(b[:idSize]), "="), Secret: b[idSize : idSize+secretSize], CA: ca}
 }
 
 // Text returns the full token, including its secret.

@@ -631,7 +631,9 @@ type JoinRequest struct {
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// The roles that the caller accepts. A token for another role is refused and
 	// stays unused. Empty: any.
-	Roles         []string `protobuf:"bytes,5,rep,name=roles,proto3" json:"roles,omitempty"`
+	Roles []string `protobuf:"bytes,5,rep,name=roles,proto3" json:"roles,omitempty"`
+	// The launch that the token is for. Empty: it is one of CreateToken.
+	LaunchId      string `protobuf:"bytes,290,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +701,13 @@ func (x *JoinRequest) GetRoles() []string {
 		return x.Roles
 	}
 	return nil
+}
+
+func (x *JoinRequest) GetLaunchId() string {
+	if x != nil {
+		return x.LaunchId
+	}
+	return ""
 }
 
 // TokenNameMismatch is a detail of PERMISSION_DENIED from Join: the token is
@@ -1438,13 +1447,14 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
 	"\x13RevokeTokenResponse\x12*\n" +
-	"\x05token\x18\x01 \x01(\v2\x14.volley.v1.JoinTokenR\x05token\"\x87\x01\n" +
+	"\x05token\x18\x01 \x01(\v2\x14.volley.v1.JoinTokenR\x05token\"\xa5\x01\n" +
 	"\vJoinRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_secret\x18\x02 \x01(\fR\vtokenSecret\x12\x10\n" +
 	"\x03csr\x18\x03 \x01(\fR\x03csr\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05roles\x18\x05 \x03(\tR\x05roles\"'\n" +
+	"\x05roles\x18\x05 \x03(\tR\x05roles\x12\x1c\n" +
+	"\tlaunch_id\x18\xa2\x02 \x01(\tR\blaunchId\"'\n" +
 	"\x11TokenNameMismatch\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xe3\x01\n" +
 	"\fJoinResponse\x12\"\n" +

@@ -2114,7 +2114,10 @@ type ConnectResponse struct {
 	ImageSources []*ImageSource `protobuf:"bytes,18,rep,name=image_sources,json=imageSources,proto3" json:"image_sources,omitempty"`
 	ImagePulls   []*ImagePull   `protobuf:"bytes,19,rep,name=image_pulls,json=imagePulls,proto3" json:"image_pulls,omitempty"`
 	// NodeImage.id of images to delete, unless a job holds them.
-	RemoveImages  []string `protobuf:"bytes,20,rep,name=remove_images,json=removeImages,proto3" json:"remove_images,omitempty"`
+	RemoveImages []string `protobuf:"bytes,20,rep,name=remove_images,json=removeImages,proto3" json:"remove_images,omitempty"`
+	// For the worker of a launch: whether its node is drained. It then leaves when
+	// it has no tasks. Sent with a welcome, and whenever it changes.
+	Drained       *bool `protobuf:"varint,290,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2287,6 +2290,13 @@ func (x *ConnectResponse) GetRemoveImages() []string {
 		return x.RemoveImages
 	}
 	return nil
+}
+
+func (x *ConnectResponse) GetDrained() bool {
+	if x != nil && x.Drained != nil {
+		return *x.Drained
+	}
+	return false
 }
 
 // Preemption is a preemption notice from an operator rather than the cloud.
@@ -4042,7 +4052,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x8f\a\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xbb\a\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4070,7 +4080,10 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\rimage_sources\x18\x12 \x03(\v2\x16.volley.v1.ImageSourceR\fimageSources\x125\n" +
 	"\vimage_pulls\x18\x13 \x03(\v2\x14.volley.v1.ImagePullR\n" +
 	"imagePulls\x12#\n" +
-	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\"!\n" +
+	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\x12\x1e\n" +
+	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01B\n" +
+	"\n" +
+	"\b_drained\"!\n" +
 	"\n" +
 	"Preemption\x12\x13\n" +
 	"\x05in_ms\x18\x01 \x01(\x03R\x04inMs\"U\n" +
@@ -4372,6 +4385,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_worker_proto_msgTypes[9].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

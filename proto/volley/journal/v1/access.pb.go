@@ -451,8 +451,12 @@ type IdentityIssue struct {
 	// The certificate that it replaces. The entry is refused if that is revoked.
 	FromSerial string `protobuf:"bytes,7,opt,name=from_serial,json=fromSerial,proto3" json:"from_serial,omitempty"`
 	// They count only if no certificate of the identity is known.
-	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
-	Leads         []string `protobuf:"bytes,9,rep,name=leads,proto3" json:"leads,omitempty"`
+	Groups []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads  []string `protobuf:"bytes,9,rep,name=leads,proto3" json:"leads,omitempty"`
+	// Set for the first certificate of a worker that joins with a launch's token.
+	LaunchId string `protobuf:"bytes,290,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
+	// The worker of that launch whose place it takes, and which is revoked.
+	ReplacesName  string `protobuf:"bytes,291,opt,name=replaces_name,json=replacesName,proto3" json:"replaces_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,6 +552,20 @@ func (x *IdentityIssue) GetLeads() []string {
 		return x.Leads
 	}
 	return nil
+}
+
+func (x *IdentityIssue) GetLaunchId() string {
+	if x != nil {
+		return x.LaunchId
+	}
+	return ""
+}
+
+func (x *IdentityIssue) GetReplacesName() string {
+	if x != nil {
+		return x.ReplacesName
+	}
+	return ""
 }
 
 // IdentityRevoke revokes one serial, or all certificates of a name issued up to
@@ -952,6 +970,7 @@ type SnapshotIdentity struct {
 	EarlierGroups []string `protobuf:"bytes,13,rep,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
 	EarlierLeads  []string `protobuf:"bytes,14,rep,name=earlier_leads,json=earlierLeads,proto3" json:"earlier_leads,omitempty"`
 	EarlierUntil  int64    `protobuf:"varint,15,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
+	LaunchId      string   `protobuf:"bytes,290,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1091,6 +1110,13 @@ func (x *SnapshotIdentity) GetEarlierUntil() int64 {
 	return 0
 }
 
+func (x *SnapshotIdentity) GetLaunchId() string {
+	if x != nil {
+		return x.LaunchId
+	}
+	return ""
+}
+
 // SnapshotSerial is one revoked certificate.
 type SnapshotSerial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1183,7 +1209,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\a \x01(\x03R\texpiresAt\"\x1d\n" +
 	"\vTokenRevoke\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xfa\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xca\x02\n" +
 	"\rIdentityIssue\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1195,7 +1221,9 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\vfrom_serial\x18\a \x01(\tR\n" +
 	"fromSerial\x12\x1c\n" +
 	"\x06groups\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
-	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"\x8e\x01\n" +
+	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\x12\"\n" +
+	"\tlaunch_id\x18\xa2\x02 \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x12*\n" +
+	"\rreplaces_name\x18\xa3\x02 \x01(\tB\x04\x80\xd3\x18\bR\freplacesName\"\x8e\x01\n" +
 	"\x0eIdentityRevoke\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1228,7 +1256,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\x04 \x01(\x03R\trevokedAt\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\fR\akeyHash\x12\x17\n" +
-	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xd3\x03\n" +
+	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xf7\x03\n" +
 	"\x10SnapshotIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1248,7 +1276,8 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\x05leads\x18\f \x03(\tB\x04\x80\xd3\x18\aR\x05leads\x12+\n" +
 	"\x0eearlier_groups\x18\r \x03(\tB\x04\x80\xd3\x18\aR\rearlierGroups\x12)\n" +
 	"\rearlier_leads\x18\x0e \x03(\tB\x04\x80\xd3\x18\aR\fearlierLeads\x12)\n" +
-	"\rearlier_until\x18\x0f \x01(\x03B\x04\x80\xd3\x18\aR\fearlierUntil\"G\n" +
+	"\rearlier_until\x18\x0f \x01(\x03B\x04\x80\xd3\x18\aR\fearlierUntil\x12\"\n" +
+	"\tlaunch_id\x18\xa2\x02 \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"G\n" +
 	"\x0eSnapshotSerial\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x1d\n" +
 	"\n" +
