@@ -36,8 +36,11 @@ type AwsSettings struct {
 	MaxDependencies uint32 `protobuf:"varint,6,opt,name=max_dependencies,json=maxDependencies,proto3" json:"max_dependencies,omitempty"`
 	// Every job that is submitted through the endpoint gets these, unless it sets
 	// them itself: for instance the address and credentials of an S3 store.
-	TaskEnv       []*EnvVar `protobuf:"bytes,7,rep,name=task_env,json=taskEnv,proto3" json:"task_env,omitempty"`
-	TaskSecrets   []*Secret `protobuf:"bytes,8,rep,name=task_secrets,json=taskSecrets,proto3" json:"task_secrets,omitempty"`
+	TaskEnv     []*EnvVar `protobuf:"bytes,7,rep,name=task_env,json=taskEnv,proto3" json:"task_env,omitempty"`
+	TaskSecrets []*Secret `protobuf:"bytes,8,rep,name=task_secrets,json=taskSecrets,proto3" json:"task_secrets,omitempty"`
+	// An EC2 pool. Managed compute environments that are created while it is set
+	// launch instances with its settings. Empty: new ones launch nothing.
+	LaunchPool    string `protobuf:"bytes,340,opt,name=launch_pool,json=launchPool,proto3" json:"launch_pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,6 +129,13 @@ func (x *AwsSettings) GetTaskSecrets() []*Secret {
 		return x.TaskSecrets
 	}
 	return nil
+}
+
+func (x *AwsSettings) GetLaunchPool() string {
+	if x != nil {
+		return x.LaunchPool
+	}
+	return ""
 }
 
 type GetAwsSettingsRequest struct {
@@ -1179,7 +1189,7 @@ var File_volley_v1_aws_proto protoreflect.FileDescriptor
 
 const file_volley_v1_aws_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/aws.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xf7\x02\n" +
+	"\x13volley/v1/aws.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\x9f\x03\n" +
 	"\vAwsSettings\x12\x1e\n" +
 	"\aaccount\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\aaccount\x12#\n" +
 	"\n" +
@@ -1189,7 +1199,9 @@ const file_volley_v1_aws_proto_rawDesc = "" +
 	"\fmax_attempts\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\vmaxAttempts\x12/\n" +
 	"\x10max_dependencies\x18\x06 \x01(\rB\x04\x80\xd3\x18\aR\x0fmaxDependencies\x122\n" +
 	"\btask_env\x18\a \x03(\v2\x11.volley.v1.EnvVarB\x04\x80\xd3\x18\aR\ataskEnv\x12:\n" +
-	"\ftask_secrets\x18\b \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\vtaskSecrets\"\x17\n" +
+	"\ftask_secrets\x18\b \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\vtaskSecrets\x12&\n" +
+	"\vlaunch_pool\x18\xd4\x02 \x01(\tB\x04\x80\xd3\x18\bR\n" +
+	"launchPool\"\x17\n" +
 	"\x15GetAwsSettingsRequest\"\xad\x01\n" +
 	"\x16GetAwsSettingsResponse\x122\n" +
 	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\x12\"\n" +

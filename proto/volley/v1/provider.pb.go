@@ -472,11 +472,16 @@ type Ec2Provider struct {
 	Region string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	// Name or id, and optionally :VERSION.
 	LaunchTemplate string `protobuf:"bytes,2,opt,name=launch_template,json=launchTemplate,proto3" json:"launch_template,omitempty"`
-	// Types such as g5.xlarge, or families such as g5.
+	// Types such as g5.xlarge, or families such as g5. Empty: "optimal".
 	InstanceTypes []string `protobuf:"bytes,3,rep,name=instance_types,json=instanceTypes,proto3" json:"instance_types,omitempty"`
 	Subnets       []string `protobuf:"bytes,4,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	Market        Market   `protobuf:"varint,5,opt,name=market,proto3,enum=volley.v1.Market" json:"market,omitempty"`
 	Tags          []*Label `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty"`
+	// They overrule the Pricing API.
+	OnDemandPrices []*InstancePrice `protobuf:"bytes,7,rep,name=on_demand_prices,json=onDemandPrices,proto3" json:"on_demand_prices,omitempty"`
+	// Of a managed compute environment: the pool whose settings apply where its
+	// computeResources have none.
+	BasePool      string `protobuf:"bytes,8,opt,name=base_pool,json=basePool,proto3" json:"base_pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -553,6 +558,73 @@ func (x *Ec2Provider) GetTags() []*Label {
 	return nil
 }
 
+func (x *Ec2Provider) GetOnDemandPrices() []*InstancePrice {
+	if x != nil {
+		return x.OnDemandPrices
+	}
+	return nil
+}
+
+func (x *Ec2Provider) GetBasePool() string {
+	if x != nil {
+		return x.BasePool
+	}
+	return ""
+}
+
+type InstancePrice struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	InstanceType string                 `protobuf:"bytes,1,opt,name=instance_type,json=instanceType,proto3" json:"instance_type,omitempty"`
+	// In US dollars.
+	PerHour       float64 `protobuf:"fixed64,2,opt,name=per_hour,json=perHour,proto3" json:"per_hour,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstancePrice) Reset() {
+	*x = InstancePrice{}
+	mi := &file_volley_v1_provider_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstancePrice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstancePrice) ProtoMessage() {}
+
+func (x *InstancePrice) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_provider_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstancePrice.ProtoReflect.Descriptor instead.
+func (*InstancePrice) Descriptor() ([]byte, []int) {
+	return file_volley_v1_provider_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *InstancePrice) GetInstanceType() string {
+	if x != nil {
+		return x.InstanceType
+	}
+	return ""
+}
+
+func (x *InstancePrice) GetPerHour() float64 {
+	if x != nil {
+		return x.PerHour
+	}
+	return 0
+}
+
 // CommandProvider starts, lists and ends machines with shell commands.
 type CommandProvider struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -565,7 +637,7 @@ type CommandProvider struct {
 
 func (x *CommandProvider) Reset() {
 	*x = CommandProvider{}
-	mi := &file_volley_v1_provider_proto_msgTypes[5]
+	mi := &file_volley_v1_provider_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -577,7 +649,7 @@ func (x *CommandProvider) String() string {
 func (*CommandProvider) ProtoMessage() {}
 
 func (x *CommandProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provider_proto_msgTypes[5]
+	mi := &file_volley_v1_provider_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -590,7 +662,7 @@ func (x *CommandProvider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandProvider.ProtoReflect.Descriptor instead.
 func (*CommandProvider) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provider_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_provider_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CommandProvider) GetStart() string {
@@ -651,14 +723,19 @@ const file_volley_v1_provider_proto_rawDesc = "" +
 	"\acontext\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\acontext\x12\"\n" +
 	"\tnamespace\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\tnamespace\x12\x1a\n" +
 	"\x05image\x18\x04 \x01(\tB\x04\x80\xd3\x18\bR\x05image\x12'\n" +
-	"\fpod_template\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\vpodTemplate\"\x84\x02\n" +
+	"\fpod_template\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\vpodTemplate\"\xf1\x02\n" +
 	"\vEc2Provider\x12\x1c\n" +
 	"\x06region\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x06region\x12-\n" +
 	"\x0flaunch_template\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x0elaunchTemplate\x12+\n" +
 	"\x0einstance_types\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\rinstanceTypes\x12\x1e\n" +
 	"\asubnets\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\asubnets\x12/\n" +
 	"\x06market\x18\x05 \x01(\x0e2\x11.volley.v1.MarketB\x04\x80\xd3\x18\bR\x06market\x12*\n" +
-	"\x04tags\x18\x06 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x04tags\"_\n" +
+	"\x04tags\x18\x06 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x04tags\x12H\n" +
+	"\x10on_demand_prices\x18\a \x03(\v2\x18.volley.v1.InstancePriceB\x04\x80\xd3\x18\bR\x0eonDemandPrices\x12!\n" +
+	"\tbase_pool\x18\b \x01(\tB\x04\x80\xd3\x18\bR\bbasePool\"[\n" +
+	"\rInstancePrice\x12)\n" +
+	"\rinstance_type\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\finstanceType\x12\x1f\n" +
+	"\bper_hour\x18\x02 \x01(\x01B\x04\x80\xd3\x18\bR\aperHour\"_\n" +
 	"\x0fCommandProvider\x12\x1a\n" +
 	"\x05start\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x05start\x12\x18\n" +
 	"\x04list\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04list\x12\x16\n" +
@@ -681,7 +758,7 @@ func file_volley_v1_provider_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_provider_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volley_v1_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_volley_v1_provider_proto_goTypes = []any{
 	(Market)(0),                // 0: volley.v1.Market
 	(*Provider)(nil),           // 1: volley.v1.Provider
@@ -689,25 +766,27 @@ var file_volley_v1_provider_proto_goTypes = []any{
 	(*PilotProvider)(nil),      // 3: volley.v1.PilotProvider
 	(*KubernetesProvider)(nil), // 4: volley.v1.KubernetesProvider
 	(*Ec2Provider)(nil),        // 5: volley.v1.Ec2Provider
-	(*CommandProvider)(nil),    // 6: volley.v1.CommandProvider
-	(*Resources)(nil),          // 7: volley.v1.Resources
-	(*Label)(nil),              // 8: volley.v1.Label
+	(*InstancePrice)(nil),      // 6: volley.v1.InstancePrice
+	(*CommandProvider)(nil),    // 7: volley.v1.CommandProvider
+	(*Resources)(nil),          // 8: volley.v1.Resources
+	(*Label)(nil),              // 9: volley.v1.Label
 }
 var file_volley_v1_provider_proto_depIdxs = []int32{
-	2, // 0: volley.v1.Provider.ssh:type_name -> volley.v1.SshProvider
-	3, // 1: volley.v1.Provider.slurm:type_name -> volley.v1.PilotProvider
-	3, // 2: volley.v1.Provider.pbs:type_name -> volley.v1.PilotProvider
-	4, // 3: volley.v1.Provider.kubernetes:type_name -> volley.v1.KubernetesProvider
-	5, // 4: volley.v1.Provider.ec2:type_name -> volley.v1.Ec2Provider
-	6, // 5: volley.v1.Provider.command:type_name -> volley.v1.CommandProvider
-	7, // 6: volley.v1.Provider.size:type_name -> volley.v1.Resources
-	0, // 7: volley.v1.Ec2Provider.market:type_name -> volley.v1.Market
-	8, // 8: volley.v1.Ec2Provider.tags:type_name -> volley.v1.Label
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	2,  // 0: volley.v1.Provider.ssh:type_name -> volley.v1.SshProvider
+	3,  // 1: volley.v1.Provider.slurm:type_name -> volley.v1.PilotProvider
+	3,  // 2: volley.v1.Provider.pbs:type_name -> volley.v1.PilotProvider
+	4,  // 3: volley.v1.Provider.kubernetes:type_name -> volley.v1.KubernetesProvider
+	5,  // 4: volley.v1.Provider.ec2:type_name -> volley.v1.Ec2Provider
+	7,  // 5: volley.v1.Provider.command:type_name -> volley.v1.CommandProvider
+	8,  // 6: volley.v1.Provider.size:type_name -> volley.v1.Resources
+	0,  // 7: volley.v1.Ec2Provider.market:type_name -> volley.v1.Market
+	9,  // 8: volley.v1.Ec2Provider.tags:type_name -> volley.v1.Label
+	6,  // 9: volley.v1.Ec2Provider.on_demand_prices:type_name -> volley.v1.InstancePrice
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provider_proto_init() }
@@ -731,7 +810,7 @@ func file_volley_v1_provider_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_provider_proto_rawDesc), len(file_volley_v1_provider_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
