@@ -46,6 +46,8 @@ type Config struct {
 	Cluster  string
 	Pool     string
 	Settings *volleyv1.Provider
+	// Addr is the host:port at which this coordinator is reached from its own machine. Tunnels lead there.
+	Addr string
 	// Dir is a private directory of the pool on this coordinator. It may not exist yet.
 	Dir string
 	Log *slog.Logger

@@ -223,9 +223,11 @@ type Offer struct {
 	// How long one lives. 0: no limit.
 	MaxRuntimeMs int64 `protobuf:"varint,11,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	// The machine is a container: it runs only tasks with its launch's image.
-	FixedImage    bool `protobuf:"varint,12,opt,name=fixed_image,json=fixedImage,proto3" json:"fixed_image,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FixedImage bool `protobuf:"varint,12,opt,name=fixed_image,json=fixedImage,proto3" json:"fixed_image,omitempty"`
+	// Every launch has this many machines, as with `sbatch -N`. 0: any number.
+	MachinesPerLaunch uint32 `protobuf:"varint,320,opt,name=machines_per_launch,json=machinesPerLaunch,proto3" json:"machines_per_launch,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
@@ -340,6 +342,13 @@ func (x *Offer) GetFixedImage() bool {
 		return x.FixedImage
 	}
 	return false
+}
+
+func (x *Offer) GetMachinesPerLaunch() uint32 {
+	if x != nil {
+		return x.MachinesPerLaunch
+	}
+	return 0
 }
 
 // Launch is one request to a provider: for one machine, or for those of a
@@ -517,7 +526,7 @@ const file_volley_v1_launch_proto_rawDesc = "" +
 	"\r_max_machinesB\n" +
 	"\n" +
 	"\b_idle_msB\x11\n" +
-	"\x0f_budget_per_day\"\xcf\x03\n" +
+	"\x0f_budget_per_day\"\x86\x04\n" +
 	"\x05Offer\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x12.\n" +
 	"\x04size\x18\x02 \x01(\v2\x14.volley.v1.ResourcesB\x04\x80\xd3\x18\bR\x04size\x12\"\n" +
@@ -532,7 +541,8 @@ const file_volley_v1_launch_proto_rawDesc = "" +
 	" \x01(\rB\x04\x80\xd3\x18\bR\vmaxMachines\x12*\n" +
 	"\x0emax_runtime_ms\x18\v \x01(\x03B\x04\x80\xd3\x18\bR\fmaxRuntimeMs\x12%\n" +
 	"\vfixed_image\x18\f \x01(\bB\x04\x80\xd3\x18\bR\n" +
-	"fixedImage\"\xf7\x03\n" +
+	"fixedImage\x125\n" +
+	"\x13machines_per_launch\x18\xc0\x02 \x01(\rB\x04\x80\xd3\x18\bR\x11machinesPerLaunch\"\xf7\x03\n" +
 	"\x06Launch\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x02id\x12\x18\n" +
 	"\x04pool\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04pool\x12,\n" +
