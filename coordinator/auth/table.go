@@ -77,6 +77,11 @@ var accessRules = map[string]accessRule{
 	volleyv1.OutputService_PutOutput_FullMethodName:  {worker: true, local: true},
 	volleyv1.OutputService_ReadOutput_FullMethodName: {minRole: pki.Viewer},
 
+	volleyv1.StoreService_GetObject_FullMethodName:     {worker: true, local: true},
+	volleyv1.StoreService_PutObject_FullMethodName:     {worker: true, local: true},
+	volleyv1.StoreService_ListObjects_FullMethodName:   {worker: true, local: true},
+	volleyv1.StoreService_DeleteObjects_FullMethodName: {worker: true, local: true},
+
 	nodes + "DrainNode":   {minRole: pki.Operator, writes: true},
 	nodes + "ResumeNode":  {minRole: pki.Operator, writes: true},
 	nodes + "PreemptNode": {minRole: pki.Operator, writes: true},
