@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package ec2 starts the machines of a pool as EC2 instances. It signs its few calls itself, since the SDK's
+// client would add 30 MB to the program. It is tested against package ec2test, and has not met real EC2.
+//
+// A launch is one CreateFleet of the type instant, with the launch's id as client token. The user data travel in
+// that request, so no template or version is made; EC2 deletes such a fleet after its last instance.
+//
+// DescribeInstances may lack new instances. A provider remembers those that it has started for a while; to its
+// successor, List shows them once EC2 does.
+//
+// Every offer has a price, since one without would count as free under a budget.
+package ec2

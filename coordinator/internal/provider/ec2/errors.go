@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ec2
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/text"
+)
+
+// cause is why a call has failed. Of several in one answer, the first in this order tells the most.
+type cause int
+
+const (
+	causePermission cause = iota
+	causeSettings
+	causeQuota
+	causeCapacity
+	causeThrottling
+	causeServer
+	causeExpired
+	// causeRepeated: an earlier request with this client token may have started instances.
+	causeRepeated
+)
+
+const maxMessageBytes = 400
+
+// apiError is a refusal by EC2 (XML) or the Pricing API (JSON).
+type apiError struct {
+	Code    string `json:"__type"  xml:"Errors>Error>Code"`
+	Message string `json:"message" xml:"Errors>Error>Message"`
+	// status is 200 for an error within the answer of CreateFleet.
+	status int
+}
+
+func parseError(status int, body []byte) error {
+	e := &apiError{status: status}
+	if err := xml.Unmarshal(body, e); err != nil {
+		_ = json.Unmarshal(body, e) // any other body has no code
+	}
+	if e.Code == "" {
+		return fmt.Errorf("HTTP status %d without an error code of EC2: check the coordinator's proxy and AWS_ENDPOINT_URL", status)
+	}
+	e.Code = e.Code[strings.LastIndex(e.Code, "#")+1:]
+	return e
+}
+
+func (e *apiError) cause() cause {
+	switch code, _, _ := strings.Cut(e.Code, "."); code {
+	case "UnauthorizedOperation", "AuthFailure", "AccessDeniedException", "OptInRequired":
+		return causePermission
+	case "VcpuLimitExceeded", "InstanceLimitExceeded", "MaxSpotInstanceCountExceeded", "VolumeLimitExceeded", "MaxFleetCountExceeded":
+		return causeQuota
+	case "UnfulfillableCapacity", "SpotMaxPriceTooLow", "Unsupported", "ReservationCapacityExceeded":
+		return causeCapacity
+	case "RequestLimitExceeded", "ThrottlingException", "RequestResourceCountExceeded":
+		return causeThrottling
+	case "InternalError", "ServiceUnavailable", "Unavailable":
+		return causeServer
+	case "RequestExpired", "ExpiredToken", "ExpiredTokenException":
+		return causeExpired
+	}
+	switch {
+	case strings.HasPrefix(e.Code, "Insufficient"):
+		return causeCapacity
+	case strings.HasPrefix(e.Code, "Idempotent"):
+		return causeRepeated
+	case e.status >= http.StatusInternalServerError:
+		return causeServer
+	}
+	return causeSettings
+}
+
+func (e *apiError) isTransient() bool {
+	return e.cause() == causeThrottling || e.cause() == causeServer
+}
+
+func (e *apiError) Error() string {
+	prefix := map[cause]string{
+		causePermission: "no permission: ", causeQuota: "quota of the account reached: ", causeCapacity: "no capacity: ", causeThrottling: "throttled: ",
+	}[e.cause()]
+	// Further lines may repeat the session token.
+	firstLine, _, _ := strings.Cut(e.Message, "\n")
+	return prefix + e.Code + ": " + text.Clip(firstLine, maxMessageBytes)
+}
+
+// Unwrap counts a quota as a lack of capacity, since each market and group of families has its own. An error
+// within a fleet is final whatever its cause: the client token would bring the same answer again.
+func (e *apiError) Unwrap() error {
+	switch c := e.cause(); {
+	case c == causePermission, c == causeSettings:
+		return provider.ErrSettings
+	case c == causeQuota, c == causeCapacity, e.status == http.StatusOK:
+		return provider.ErrNoCapacity
+	}
+	return nil
+}
+
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && e.Code == code
+}
+
+func settingsError(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", provider.ErrSettings, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ec2
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type fleetProvider struct {
+	cfg       provider.Config
+	client    *client
+	inventory inventory
+	consoles  consoleReader
+	// template is the one that the latest offers were made for.
+	template atomic.Pointer[template]
+}
+
+// New returns a provider that finds credentials and endpoints as the AWS CLI does.
+func New(cfg provider.Config) (provider.Provider, error) {
+	return NewWithAWS(cfg, func(ctx context.Context) (aws.Config, error) {
+		loaded, err := config.LoadDefaultConfig(ctx, config.WithRegion(cfg.Settings.GetEc2().GetRegion()))
+		if loaded.HTTPClient == nil {
+			loaded.HTTPClient = awshttp.NewBuildableClient()
+		}
+		return loaded, err
+	})
+}
+
+// NewWithAWS returns a provider that takes region, credentials and HTTP client from loadConfig.
+func NewWithAWS(cfg provider.Config, loadConfig func(context.Context) (aws.Config, error)) (provider.Provider, error) {
+	if err := checkSettings(cfg.Settings); err != nil {
+		return nil, err
+	}
+	c := &client{loadConfig: loadConfig}
+	return &fleetProvider{
+		cfg: cfg, client: c,
+		inventory: inventory{client: c, cluster: cfg.Cluster, pool: cfg.Pool, recent: map[string]recentInstance{}},
+		consoles:  consoleReader{client: c, reasons: map[string]string{}},
+	}, nil
+}
+
+func (p *fleetProvider) Offers(ctx context.Context) ([]*volleyv1.Offer, error) {
+	t, err := readTemplate(ctx, p.client, p.cfg.Settings.GetEc2())
+	if err != nil {
+		return nil, err
+	}
+	p.template.Store(t)
+	return readOffers(ctx, p.client, p.cfg.Settings, t)
+}
+
+func (p *fleetProvider) prepareFleet(ctx context.Context, r provider.Request) (_ url.Values, err error) {
+	t := p.template.Load()
+	if t == nil {
+		if t, err = readTemplate(ctx, p.client, p.cfg.Settings.GetEc2()); err != nil {
+			return nil, err
+		}
+	}
+	return newFleetForm(p.cfg, t, r)
+}
+
+func (p *fleetProvider) Describe(ctx context.Context, r provider.Request) (string, error) {
+	r.Token = "(token)"
+	form, err := p.prepareFleet(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	form.Del(userDataKey)
+	lines := []string{"CreateFleet"}
+	for _, key := range slices.Sorted(maps.Keys(form)) {
+		lines = append(lines, "  "+key+"="+form.Get(key))
+	}
+	return strings.Join(lines, "\n") + "\n\nAfter the template's own user data:\n" + bootScript(p.cfg.Settings, r), nil
+}
+
+func (p *fleetProvider) Try(ctx context.Context, r provider.Request) error {
+	form, err := p.prepareFleet(ctx, r)
+	if err != nil {
+		return err
+	}
+	form.Set("DryRun", "true")
+	form.Del("ClientToken")
+	if err := p.client.callEC2(ctx, "CreateFleet", form, &fleetAnswer{}); err != nil && !hasCode(err, "DryRunOperation") {
+		return err
+	}
+	// This tries the permission to list, and cleans up after an endpoint that ignores DryRun.
+	return p.End(ctx, r.Launch.GetId())
+}
+
+func (p *fleetProvider) Start(ctx context.Context, r provider.Request) (provider.Status, error) {
+	id := r.Launch.GetId()
+	// The client token alone would not do: it expires, and is refused once the template has changed.
+	found, err := p.inventory.findInstances(ctx, id)
+	if err != nil {
+		return provider.Status{}, err
+	}
+	if len(found[id]) >= max(1, int(r.Launch.GetMachines())) {
+		return found[id].status(id), nil
+	}
+	form, err := p.prepareFleet(ctx, r)
+	if err != nil {
+		return provider.Status{}, err
+	}
+	var fleet fleetAnswer
+	if err := p.client.callEC2(ctx, "CreateFleet", form, &fleet); err != nil {
+		return provider.Status{}, err
+	}
+	p.inventory.noteStarted(id, fleet.InstanceIDs)
+	if len(fleet.InstanceIDs) < int(r.Launch.GetMachines()) {
+		return provider.Status{}, cmp.Or(p.terminateInstances(ctx, fleet.InstanceIDs), fleet.refusal())
+	}
+	return startedStatus(id, fleet.InstanceIDs), nil
+}
+
+func (p *fleetProvider) List(ctx context.Context) (statuses []provider.Status, err error) {
+	found, err := p.inventory.findInstances(ctx, anyLaunch)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(found)) {
+		statuses = append(statuses, found[id].status(id))
+	}
+	p.consoles.explainEnds(ctx, statuses, found)
+	return statuses, nil
+}
+
+func (p *fleetProvider) End(ctx context.Context, launchID string) error {
+	found, err := p.inventory.findInstances(ctx, launchID)
+	if err != nil {
+		return err
+	}
+	return p.terminateInstances(ctx, found[launchID].remainingIDs())
+}
+
+func (p *fleetProvider) terminateInstances(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	if err := p.client.callEC2(ctx, "TerminateInstances", withList(url.Values{}, "InstanceId", ids...), &struct{}{}); err != nil {
+		// Not wrapped: instances remain, so the caller must try again. New ones are "not found" for a while.
+		return fmt.Errorf("end %s: %s", ids[0], err.Error())
+	}
+	return nil
+}
+
+func (*fleetProvider) Close() error { return nil }
