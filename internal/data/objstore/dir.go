@@ -208,6 +208,14 @@ var errKeyIsFolder = errors.New("one key is the folder of another, as a is of a/
 // Put implements Store. The object is written to a temporary file, synced, and moved into place
 // atomically.
 func (d *Dir) Put(ctx context.Context, key string, body io.ReadSeeker, cond Condition) (Object, error) {
+	if _, err := body.Seek(0, io.SeekStart); err != nil {
+		return Object{}, d.wrapError("put", key, err)
+	}
+	return d.PutStream(ctx, key, body, cond)
+}
+
+// PutStream is Put for a body that can be read only once.
+func (d *Dir) PutStream(ctx context.Context, key string, body io.Reader, cond Condition) (Object, error) {
 	if err := errors.Join(CheckKey(key), cond.Check()); err != nil {
 		return Object{}, err
 	}
@@ -241,10 +249,7 @@ func (d *Dir) Put(ctx context.Context, key string, body io.ReadSeeker, cond Cond
 }
 
 // writeTemp writes a temporary file, and makes it durable.
-func (d *Dir) writeTemp(ctx context.Context, temp string, body io.ReadSeeker) (obj Object, err error) {
-	if _, err := body.Seek(0, io.SeekStart); err != nil {
-		return Object{}, err
-	}
+func (d *Dir) writeTemp(ctx context.Context, temp string, body io.Reader) (obj Object, err error) {
 	if err := mkdir(filepath.Dir(temp)); err != nil {
 		return Object{}, err
 	}

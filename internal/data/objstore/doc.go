@@ -3,7 +3,7 @@
 // Package objstore stores objects under keys, in S3 or in a directory. It holds what must outlive a
 // machine: checkpoints and the output of tasks.
 //
-// [Store] has two implementations, [Dir] and package s3store, and both must pass the suite in
+// [Store] is implemented by [Dir] and the packages s3store and rpcstore, which must pass the suite in
 // objstoretest. It is small on purpose: whole objects are written, ranges are read, and a conditional
 // Put is the only way for writers to coordinate.
 //
