@@ -36,6 +36,12 @@ type Config struct {
 	// OpenStore opens the object store for outputs, when it is first needed. All coordinators of a cluster need the
 	// same. Default: outputs are kept in DataDir.
 	OpenStore func(context.Context) (objstore.Store, error)
+	// OpenWorkerStore opens the store for the logs and checkpoints of workers that have none. Default: they are kept
+	// in WorkerStoreDir, and by default that is below DataDir.
+	OpenWorkerStore func(context.Context) (objstore.Store, error)
+	WorkerStoreDir  string
+	// ExpectNoWorkers keeps readers of logs from waiting for workers to reconnect after the start.
+	ExpectNoWorkers bool
 
 	// DataDir holds the journal and the blobs. Only one process may use it at a
 	// time.

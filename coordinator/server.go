@@ -32,12 +32,14 @@ import (
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/workerstore"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/cluster/scrape"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/data/objstore/rpcstore"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -54,6 +56,7 @@ type Server struct {
 	api          *api.Server
 	peers        *peerGroup
 	coordinators *coordinatorService
+	workerStore  *workerstore.Store
 	pauses       pauseDetector
 	awsKeys      *auth.AwsKeyGate
 
@@ -210,7 +213,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		return nil, errors.Join(fmt.Errorf("open the coordinator: %w", err), log.Close())
 	}
 	s.dispatch.SetSecrets(secrets)
-	a := api.Config{StoredLogs: c.StoredLogs, Secrets: secrets, Workers: s.dispatch, Images: s.dispatch.Images(), Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.addServerInfo}
+	a := api.Config{Secrets: secrets, Workers: s.dispatch, Images: s.dispatch.Images(), Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.addServerInfo}
 	if c.Cluster != nil {
 		e.Reopen, e.Role, e.ConfirmReads = s.reopenJournal, s.leadershipChanged, s.pauses.pausedLately
 		s.peers.forward = s.newForwarder()
@@ -234,6 +237,15 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Engine, a.Events = s.engine, e.Events
 	a.LeaveNotifications, a.NotifyDir, a.Log = c.LeaveNotifications, c.NotifyDir, c.Logger
 	a.LeadingSince = s.engine.LeadingSince
+	if c.ExpectNoWorkers {
+		a.LeadingSince = func() time.Time { return time.Time{} }
+	}
+	s.workerStore = workerstore.New(workerstore.Config{
+		Engine: s.engine, OpenShared: c.OpenWorkerStore, OtherLogs: c.StoredLogs, Log: c.Logger,
+		Dir: cmp.Or(c.WorkerStoreDir, filepath.Join(c.DataDir, "objects")), Marker: filepath.Join(c.DataDir, "objects.collected"),
+		HasPeers: func() bool { r := s.peers.raft(); return r != nil && len(r.Members()) > 1 },
+	})
+	a.StoredLogs = s.workerStore
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore
 	a.HoldSchedules = c.HoldSchedules
@@ -292,6 +304,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
 	judge := &earlystop.Judge{Engine: s.engine, Outputs: jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil), Live: s.dispatch.Histories(), Log: c.Logger}
 	s.running.Go(func() { judge.Run(run) })
+	s.running.Go(func() { workerstore.CollectLoop(run, s.workerStore) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {
@@ -472,6 +485,7 @@ func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamSe
 	}, more...)...)
 	s.api.Register(g)
 	volleyv1.RegisterWorkerServiceServer(g, s.dispatch)
+	volleyv1.RegisterStoreServiceServer(g, &rpcstore.Server{StoreFor: s.workerStore.StoreFor, TempDir: s.cfg.DataDir})
 	volleyv1.RegisterCoordinatorServiceServer(g, s.coordinators)
 	if s.auth != nil {
 		volleyv1.RegisterAuthServiceServer(g, s.authService)
@@ -504,7 +518,7 @@ func (s *Server) connect() (*grpc.ClientConn, error) {
 // minute, whose job may be about to be submitted.
 func (s *Server) Collect(ctx context.Context) error {
 	_, err := s.api.Blobs.Collect(ctx, time.Now().Add(-time.Minute))
-	return err
+	return errors.Join(err, workerstore.Collect(ctx, s.workerStore))
 }
 
 // Unneeded returns those of the jobs that were deleted and whose output no

@@ -92,7 +92,7 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	}
 	reader, err := l.openReader()
 	if errors.Is(err, fs.ErrNotExist) {
-		return none(nil)
+		return l.readRemote(ctx, ref, req, yield, none(nil))
 	}
 	if err != nil {
 		return fmt.Errorf("read logs of %s: %w", ref, err)
@@ -118,10 +118,29 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 			return nil
 		})
 		if errors.Is(err, output.ErrNotFound) {
-			return none(err)
+			return l.readRemote(ctx, ref, req, yield, none(err))
 		}
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// readRemote asks the coordinator for output that another node may have. It returns notFound if there is none.
+func (l *localLogs) readRemote(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool, notFound error) error {
+	req = proto.CloneOf(req)
+	req.JobId = ref.String()
+	begun := false
+	for m, err := range l.client.Logs(ctx, req) {
+		if kind := client.Kind(err); !begun && (kind == client.NotFound || kind == client.Refused) {
+			return notFound
+		}
+		if err != nil {
+			return err
+		}
+		if begun = true; !yield(m, nil) {
+			return errReaderStopped
 		}
 	}
 	return nil

@@ -108,6 +108,9 @@ type Config struct {
 	// StoredLogs is coordinator.Config.StoredLogs.
 	StoredLogs coordinator.StoredLogs
 
+	// OpenWorkerStore is coordinator.Config.OpenWorkerStore. It should open Store, if that is set.
+	OpenWorkerStore func(context.Context) (objstore.Store, error)
+
 	// Devices finds the GPUs of the worker. Default: it has none.
 	Devices worker.OpenDevices
 

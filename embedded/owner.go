@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/saver"
 )
 
 // owner is the coordinator of this process.
@@ -50,6 +51,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	srv, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
+		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	})

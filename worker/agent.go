@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/data/objstore/rpcstore"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/core"
@@ -92,6 +94,10 @@ func New(cfg Config) (_ *Agent, err error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Logger.With("node", dir.nodeID), dir: dir, mu: newStateLock(), detach: make(chan struct{})}
 	a.link = &link{mu: a.mu}
+	if cfg.UseCoordinatorStore {
+		a.cfg.Store = &rpcstore.Client{AwaitConn: a.link.awaitConn}
+		a.cfg.Labels = append(slices.Clip(cfg.Labels), &volleyv1.Label{Key: builtin.StoreLabel, Value: builtin.CoordinatorStore})
+	}
 	if err := a.openDevices(); err != nil {
 		return nil, errors.Join(err, dir.close())
 	}
@@ -221,7 +227,7 @@ func (a *Agent) openProcesses() error {
 		Supervisor: c.Supervisor, Apart: c.Apart, Orphan: c.Orphan, Sandbox: c.Sandbox,
 		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
 		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots,
-		ArchiveOutput: c.OutputStore != "", ArchiveEvery: c.storeOutputEvery,
+		ArchiveOutput: c.OutputStore != "" || c.UseCoordinatorStore, ArchiveEvery: c.storeOutputEvery,
 		Devices: a.devs, Logger: a.log,
 		Agent: executor.Agent{
 			HasBacklog:        a.sched.hasBacklog,

@@ -96,6 +96,8 @@ type Config struct {
 	// Store holds the checkpoints of tasks. Default: a directory below DataDir, from which only this
 	// worker can restore them.
 	Store objstore.Store
+	// UseCoordinatorStore keeps checkpoints and task output with the coordinator, in place of Store.
+	UseCoordinatorStore bool
 	// StoreLag is how long a task waits, before it fails, for a Store that lists only older checkpoints
 	// than its last one. Default: a minute.
 	StoreLag time.Duration

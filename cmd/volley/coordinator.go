@@ -61,7 +61,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
 	f.StringVar(&o.listen, "listen", defaultListen, "`address` of the API, which must be loopback outside a cluster; port 0 picks a free one")
-	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX of the workers, the same for all coordinators: outputs are kept there, and logs are read there when no worker is left (default: $VOLLEY_STORE; else outputs are below --data)")
+	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX of the workers, the same for all coordinators: outputs and what workers with --store coordinator upload are kept there, and logs are read there when no worker is left (default: $VOLLEY_STORE; else these are below --data)")
 	o.http.register(f)
 	f.StringVar(&o.advertise, "advertise", "", "`address` at which the cluster reaches this coordinator (default: that of --listen)")
 	durationFlag(f, &o.lease, "worker-lease", coordinator.DefaultWorkerLease, "how long a worker may be silent before it counts as lost")
@@ -94,7 +94,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	log := a.serverLogger()
 	stored := storedLogs(a.getenv, o.store)
 	c := coordinator.Config{
-		DataDir: o.data, Listen: o.listen, Version: version(), Logger: log, StoredLogs: stored, OpenStore: stored.OpenStore,
+		DataDir: o.data, Listen: o.listen, Version: version(), Logger: log, StoredLogs: stored, OpenStore: stored.OpenStore, OpenWorkerStore: stored.OpenStore,
 		WorkerLease: o.lease, ReconnectGrace: min(o.reconnect, o.lease), ProbeGrace: min(o.probe, o.lease), ReturnGrace: o.away, KeepAge: o.keep.age, KeepJobs: o.keep.givenJobs(),
 	}
 	if err := o.http.check(); err != nil {

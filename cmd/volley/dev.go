@@ -86,8 +86,9 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	if err != nil {
 		return err
 	}
+	stored := storedLogs(a.getenv, "")
 	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, StoredLogs: storedLogs(a.getenv, ""), Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
+		Store: store, StoredLogs: stored, OpenWorkerStore: stored.OpenStore, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
 		Dir: dir, Worker: true, FireSchedules: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
 		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
 	})

@@ -27,14 +27,25 @@ import (
 // storeVariable is the default of --store.
 const storeVariable = "VOLLEY_STORE"
 
-// openStore opens the store that --store or VOLLEY_STORE names. It returns nil if neither is set.
+// namesCoordinatorStore reports whether --store or VOLLEY_STORE means the coordinator's store. A directory
+// called coordinator comes first, as it did before there was such a store; coordinator:// is never one.
+func namesCoordinatorStore(getenv func(string) string, where string) bool {
+	if where = cmp.Or(where, getenv(storeVariable)); where != builtin.CoordinatorStore {
+		return where == builtin.CoordinatorStore+"://"
+	}
+	info, err := os.Lstat(where)
+	return err != nil || info.Mode().IsRegular()
+}
+
+// openStore opens the store that --store or VOLLEY_STORE names. It returns nil if neither is set, and for the
+// coordinator's store.
 func openStore(ctx context.Context, getenv func(string) string, where string) (objstore.Store, error) {
 	by := "--store"
 	if where == "" {
 		where, by = getenv(storeVariable), storeVariable
 	}
 	switch {
-	case where == "":
+	case where == "", namesCoordinatorStore(getenv, where):
 		return nil, nil //nolint:nilnil // no store is configured
 	case strings.HasPrefix(where, "s3:"):
 		c, err := s3store.ParseURL(where)
@@ -72,7 +83,7 @@ func storeLabels(getenv func(string) string, where string) []*volleyv1.Label {
 // storedLogs returns a coordinator's reader of the store. It opens the store when it is first needed, so that
 // the coordinator starts without it.
 func storedLogs(getenv func(string) string, where string) *logs.StoreReader {
-	if cmp.Or(where, getenv(storeVariable)) == "" {
+	if cmp.Or(where, getenv(storeVariable)) == "" || namesCoordinatorStore(getenv, where) {
 		return &logs.StoreReader{}
 	}
 	return &logs.StoreReader{OpenStore: func(ctx context.Context) (objstore.Store, error) { return openStore(ctx, getenv, where) }}
@@ -88,6 +99,9 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 	if store == nil || err != nil {
 		return nil, err
 	}
+	if where == builtin.CoordinatorStore {
+		a.logger().Warn("the store is the directory ./coordinator; for the coordinator's store, write --store coordinator://")
+	}
 	ctx, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
 	if err := objstore.Probe(ctx, store); err != nil {
@@ -101,7 +115,7 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 
 // Errors of openSessionStore: for a cluster, and for a state directory.
 var (
-	errStoreUnknown  = usagef("the workers' store is not known: name it with --store or %s", storeVariable)
+	errStoreUnknown  = usagef("the workers' store is not known: name it with --store or %s. What workers keep with a coordinator is in its --store, or else in objects/ below its --data", storeVariable)
 	errNoCheckpoints = usagef("no job here has saved checkpoints: `checkpoint: {}` in the job file enables them")
 )
 

@@ -101,7 +101,7 @@ through this worker restart, without using up an attempt. So do warm programs.
 	f.Var(&o.maxRuntime, "max-runtime", "exit after this time, as in 4h: tasks with checkpoints are saved in time and continue elsewhere (default: SLURM_JOB_END_TIME in a job of Slurm 23.02 or later, else no limit)")
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
 	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; used to report the cost of interruptions")
-	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, or a directory below --data)")
+	f.StringVar(&o.store, "store", "", "`directory`, s3://BUCKET/PREFIX or coordinator, for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, else coordinator with --launch, else a directory below --data)")
 	f.StringVar(&o.imageSpace, "image-space", "", "`size` above which container images that no job uses are deleted from --data, as in 200GiB (default: a fifth of the disk)")
 	f.StringArrayVar(&o.mountRoots, "allow-mount", nil, "`directory` of this node that jobs may mount in their images, with all below it; repeatable (default: none)")
 	f.StringVar(&o.blockCache, "checkpoint-cache", "", "`size` of the cache of restored checkpoints in --data, as in 50GiB; serves this worker and its peers (default: none)")
@@ -149,6 +149,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		}
 		return &configError{err}
 	}
+	c.UseCoordinatorStore = c.Store == nil && (o.launch.id != "" || namesCoordinatorStore(a.getenv, o.store))
 	if c.Store != nil {
 		c.OutputStore = storeFingerprint(a.getenv, o.store)
 		c.Labels = append(c.Labels, storeLabels(a.getenv, o.store)...)

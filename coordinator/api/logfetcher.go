@@ -87,7 +87,9 @@ func (f *logFetcher) readStream(ctx context.Context, at attemptLocation, r *voll
 	if r.GetFollow() {
 		patience = 0 // a task may write nothing for hours
 	}
-	f.awaitWorker(ctx, at.worker)
+	if !at.departed {
+		f.awaitWorker(ctx, at.worker)
+	}
 	begun, err := f.readLogWithin(ctx, at.worker, r, patience, send)
 	late := errors.Is(err, errLogTimeout)
 	if begun || ctx.Err() != nil || !late && status.Code(err) != codes.FailedPrecondition {

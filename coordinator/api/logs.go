@@ -293,6 +293,8 @@ type attemptLocation struct {
 	node, name string
 	// cluster and storeDir are the arguments of StoredLogs.ReadLog.
 	cluster, storeDir string
+	// departed is set if the node is not worth waiting for: it was removed, or is away and had a store.
+	departed bool
 	// reused is set if the result was reused. job and index then name the task
 	// that produced it.
 	reused bool
@@ -333,6 +335,7 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 				at.storeDir = label.GetValue()
 			}
 		}
+		at.departed = w.Status == state.NodeGone || at.storeDir != "" && (w.Status == state.NodeLeft || w.Status == state.NodeLost)
 		if at.reused {
 			at.job, at.index = source.Job, source.Index
 		}

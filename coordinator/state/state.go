@@ -754,6 +754,21 @@ func (s *State) Purgeable(id uint64) bool { return s.jobs.purgeable(id) }
 // as purged: the journal was restored from a backup that is older than that job.
 func (s *State) Unneeded(jobs []uint64) []uint64 { return s.jobs.unneeded(jobs) }
 
+// NeededJobs returns, in no order and with repeats, the jobs whose logs and checkpoints must stay: they exist,
+// their results are reused, or a live job starts from their checkpoints.
+func (s *State) NeededJobs() []uint64 {
+	needed := slices.Collect(maps.Keys(s.jobs.index.reusedRuns))
+	for id, j := range s.jobs.byID {
+		needed = append(needed, id)
+		for _, source := range j.Spec.GetCheckpoint().GetSources() {
+			if from, err := strconv.ParseUint(source.GetJobId(), 10, 64); err == nil && !j.terminal {
+				needed = append(needed, from)
+			}
+		}
+	}
+	return needed
+}
+
 // Classes with work, by priority, descending.
 func (s *State) Classes() []*Class { return s.lifecycle.classes.sorted }
 

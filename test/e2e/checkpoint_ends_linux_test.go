@@ -14,13 +14,13 @@ import (
 func TestMaxRuntime(t *testing.T) {
 	t.Parallel()
 	f := newField(bounded(t), t)
-	f.coordinatorAndStore()
+	f.coordinator()
 	began := time.Now()
-	f.worker("w1", "--cpus", "1", "--store", f.path("store"), "--max-runtime", "90s")
+	f.worker("w1", "--cpus", "1", "--store", "coordinator://", "--max-runtime", "90s")
 	id := f.countingEvery(700, time.Second)
 	f.until("some steps", func() bool { return len(f.lines("count.steps")) >= 2 })
 	f.until("the node to take no more work", func() bool { return strings.Contains(f.volley("nodes"), "DRAINING") })
-	f.worker("w2", "--cpus", "1", "--store", f.path("store"))
+	f.worker("w2", "--cpus", "1", "--store", "coordinator://")
 	f.until("the other attempt", func() bool { _, leases := f.steps(); return len(leases) == 2 })
 	code, err := f.hosts["w1"].Wait(f.hosts["w1"].pid)
 	if err != nil {

@@ -326,7 +326,16 @@ var layers = []layer{
 		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",
 	},
 	{
+		folder: "coordinator/internal/workerstore",
+		allow: []string{
+			"proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/api", "coordinator/internal/request",
+			"worker/checkpoint", "worker/logs", "worker/output",
+		},
+		reason: "it knows the formats of what workers store, and no agent",
+	},
+	{
 		folder: "coordinator", allow: []string{
+			"coordinator/internal/workerstore",
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
@@ -358,7 +367,7 @@ var layers = []layer{
 	},
 	{
 		folder: "embedded",
-		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/executor", "worker/imagestore"},
+		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/saver", "worker/executor", "worker/imagestore"},
 		reason: "coordinator and worker in one process are wired from their tops, as in two",
 	},
 	{

@@ -281,6 +281,11 @@ func (r *Repo) Collect(ctx context.Context, dry bool) (CollectStats, error) {
 
 const historiesPrefix = "lines/"
 
+// KeyPrefixes returns how the keys begin that are needed to save and restore the histories with a prefix.
+func KeyPrefixes(histories string) []string {
+	return []string{"blocks/", condemnedKey, historiesPrefix + histories}
+}
+
 func headKey(history string) string { return historiesPrefix + history + "/head" }
 
 func manifestKey(history, name string) string { return historiesPrefix + history + "/" + name }

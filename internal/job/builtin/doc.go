@@ -13,4 +13,6 @@ const (
 	Pool = "volley"
 	// StoreLabel is the label of a node whose store is a directory. Its value is the absolute path.
 	StoreLabel = "volley.store"
+	// CoordinatorStore is the value of StoreLabel for a node that uses the coordinator's store.
+	CoordinatorStore = "coordinator"
 )
