@@ -43,6 +43,9 @@ func awsSettingsRows(s *volleyv1.AwsSettings) [][2]string {
 		{"max-attempts", fmt.Sprint(s.GetMaxAttempts())},
 		{"max-dependencies", fmt.Sprint(s.GetMaxDependencies())},
 	}
+	if s.GetLaunchPool() != "" {
+		rows = append(rows, [2]string{"launch-pool", s.GetLaunchPool()})
+	}
 	for _, e := range s.GetTaskEnv() {
 		rows = append(rows, [2]string{"env", e.GetName() + "=" + e.GetValue()})
 	}
@@ -128,7 +131,7 @@ encrypted, but whoever may submit a job can have them printed.`,
 			}
 			next.TaskEnv, next.TaskSecrets = set.GetTaskEnv(), set.GetTaskSecrets()
 			var fields []string
-			for _, flag := range []string{"account", "host-image", "max-array-size", "max-ids-per-call", "max-attempts", "max-dependencies"} {
+			for _, flag := range []string{"account", "host-image", "max-array-size", "max-ids-per-call", "max-attempts", "max-dependencies", "launch-pool"} {
 				if cmd.Flags().Changed(flag) {
 					fields = append(fields, strings.ReplaceAll(flag, "-", "_"))
 				}
@@ -162,6 +165,7 @@ encrypted, but whoever may submit a job can have them printed.`,
 	f.Uint32Var(&next.MaxIdsPerCall, "max-ids-per-call", 0, "most `ids` in one DescribeJobs")
 	f.Uint32Var(&next.MaxAttempts, "max-attempts", 0, "most `attempts` of a job")
 	f.Uint32Var(&next.MaxDependencies, "max-dependencies", 0, "most `jobs` that a job depends on")
+	f.StringVar(&next.LaunchPool, "launch-pool", "", "let managed compute environments that are created from now on launch instances, which costs money, with the settings of this EC2 `pool`")
 	f.StringArrayVar(&variables.env, "env", nil, "a variable for tasks, as `NAME=VALUE` (repeatable)")
 	f.StringArrayVar(&variables.secrets, "secret", nil, "`name` of a secret variable for tasks; the value comes from this command's environment (repeatable)")
 	f.StringArrayVar(&variables.valueFrom, "value-from", nil, "like --secret, but only for jobs that have this `name` in a valueFrom (repeatable)")

@@ -65,7 +65,7 @@ func presentAwsSettings(stored *volleyv1.AwsSettings) *volleyv1.AwsSettings {
 		Account: cmp.Or(stored.GetAccount(), "123456789012"), HostImage: cmp.Or(stored.GetHostImage(), "host"),
 		MaxArraySize: cmp.Or(stored.GetMaxArraySize(), 10_000), MaxIdsPerCall: cmp.Or(stored.GetMaxIdsPerCall(), 100),
 		MaxAttempts: cmp.Or(stored.GetMaxAttempts(), 10), MaxDependencies: cmp.Or(stored.GetMaxDependencies(), 20),
-		TaskEnv: stored.GetTaskEnv(),
+		TaskEnv: stored.GetTaskEnv(), LaunchPool: stored.GetLaunchPool(),
 	}
 	for _, v := range stored.GetTaskSecrets() {
 		s.TaskSecrets = append(s.TaskSecrets, &volleyv1.Secret{Name: v.GetName()})
@@ -92,7 +92,7 @@ func (s *awsSettingsService) PutAwsSettings(ctx context.Context, req *volleyv1.P
 	// Copy the known fields, so that unknown ones do not reach the journal.
 	next := &volleyv1.AwsSettings{
 		Account: in.GetAccount(), HostImage: in.GetHostImage(), MaxArraySize: in.GetMaxArraySize(), MaxIdsPerCall: in.GetMaxIdsPerCall(),
-		MaxAttempts: in.GetMaxAttempts(), MaxDependencies: in.GetMaxDependencies(),
+		MaxAttempts: in.GetMaxAttempts(), MaxDependencies: in.GetMaxDependencies(), LaunchPool: in.GetLaunchPool(),
 	}
 	for _, e := range in.GetTaskEnv() {
 		next.TaskEnv = append(next.TaskEnv, &volleyv1.EnvVar{Name: e.GetName(), Value: e.GetValue()})
@@ -106,6 +106,9 @@ func (s *awsSettingsService) PutAwsSettings(ctx context.Context, req *volleyv1.P
 	}
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_AwsSettingsPut{AwsSettingsPut: next}}, engine.Views{Before: func(st *state.State) error {
 		update.keepOthers(next, st.Aws().Settings())
+		if name := in.GetLaunchPool(); name != "" && st.Pools().Get(name).Settings().GetProvider().GetEc2() == nil {
+			return request.Invalid("settings.launch_pool %q: want a pool that was made with `volley pool create NAME ec2`", request.Clip(name))
+		}
 		return completeTaskVariables(next, st.Aws().Settings())
 	}}); err != nil {
 		return nil, request.ToStatus(err)

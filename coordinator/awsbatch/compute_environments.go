@@ -97,6 +97,9 @@ func (o environmentOperations) createComputeEnvironment(ctx context.Context, cal
 	if existing.GetNodes() > 0 {
 		pool.Nodes = nil
 	}
+	if err := enableLaunching(call, pool, &r.environmentSettings, pools); err != nil {
+		return nil, err
+	}
 	_, err = o.api.pools.PutPool(ctx, &volleyv1.PutPoolRequest{Pool: pool, Mode: mode})
 	if status.Code(err) == codes.AlreadyExists {
 		return nil, clientError("Object already exists: compute environment %s", r.Name)
@@ -142,7 +145,7 @@ func (o environmentOperations) updateComputeEnvironment(ctx context.Context, cal
 		put.UpdateFields = append(put.UpdateFields, "disabled")
 	}
 	if len(request.others) > 0 || !reflect.DeepEqual(*r, updateEnvironmentRequest{Environment: r.Environment, State: r.State}) {
-		if err := changeEnvironmentSettings(put, environmentSettingsOf(info), request); err != nil {
+		if err := changeEnvironmentSettings(put, pools, request); err != nil {
 			return nil, err
 		}
 	}
@@ -156,13 +159,17 @@ func (o environmentOperations) updateComputeEnvironment(ctx context.Context, cal
 }
 
 // changeEnvironmentSettings adds to put what the request changes in the settings.
-func changeEnvironmentSettings(put *volleyv1.PutPoolRequest, settings withOthers[environmentSettings], request *withOthers[updateEnvironmentRequest]) (err error) {
+func changeEnvironmentSettings(put *volleyv1.PutPoolRequest, pools []*volleyv1.PoolInfo, request *withOthers[updateEnvironmentRequest]) (err error) {
+	settings := environmentSettingsOf(findPool(pools, put.GetPool().GetName()))
 	s, r := &settings.known, &request.known
 	if change := r.ComputeResources; change != nil {
 		if s.ComputeResources == nil {
 			return clientError("compute environment %s is UNMANAGED and has no computeResources; set its limit with `volley pool set`", put.GetPool().GetName())
 		}
 		if s.ComputeResources, err = s.ComputeResources.withChange(change); err != nil {
+			return err
+		}
+		if err := updateLaunching(put, s, pools); err != nil {
 			return err
 		}
 		if change.MaxvCpus != nil {
@@ -282,6 +289,12 @@ func describeEnvironment(call *Call, info *volleyv1.PoolInfo) withOthers[environ
 	}
 	if d.EKSConfiguration != nil {
 		d.Orchestration = "EKS"
+	}
+	if basePoolOf(pool) != "" && d.ComputeResources != nil {
+		d.ComputeResources.DesiredvCpus = new(max(wholeCPUs(info.GetCpuMilli()), int32(pool.GetScaling().GetMinCpus())))
+	}
+	if reason := info.GetPausedReason(); reason != "" {
+		d.Status, d.StatusReason = "INVALID", "CLIENT_ERROR - "+reason
 	}
 	return withOthers[environmentDetail]{d, settings.others}
 }

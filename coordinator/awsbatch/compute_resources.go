@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// computeResources is that member of a compute environment. Only MaxvCpus has an effect. What is absent
-// stays absent, and an empty list stays a list, because clients compare.
+// computeResources is that member of a compute environment. Unless that launches, only MaxvCpus has an effect.
+// What is absent stays absent, and an empty list stays a list, because clients compare.
 type computeResources struct {
 	computeFields
 	others jsonObject

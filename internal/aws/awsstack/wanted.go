@@ -54,7 +54,7 @@ func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, s
 	delete(w.request, "resourceRetentionPolicy")
 	delete(w.request, "replaceComputeEnvironment")
 
-	// Spot or not makes no difference here, but clients need a type.
+	// Clients need a type, even where nothing is launched.
 	if resources, given := w.request["computeResources"].(object); given && resources["type"] == nil {
 		resources["type"] = "EC2"
 	}
