@@ -102,7 +102,7 @@ deps: ## Install system packages that the tests need
 # detector and NVML need cgo. All else is built without it, tests and linter alike, so that it is compiled once.
 #
 # These start the program, which is built without the race detector, and mostly wait for it.
-PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./test/nemesis/survive ./test/compat $(addprefix ./bench/,. bare checkpoints gpu peers)
+PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./coordinator/internal/provider/ec2 ./test/nemesis/survive ./test/compat $(addprefix ./bench/,. bare checkpoints gpu peers)
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./examples/digits ./examples/images \

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -68,24 +67,10 @@ func wantError(t *testing.T, err, kind error, text string) {
 	}
 }
 
-// serveAsAWS points this process and its children to a handler on loopback.
-func serveAsAWS(t *testing.T, handler http.Handler) {
-	t.Helper()
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
-	for name, value := range map[string]string{
-		"ENDPOINT_URL": server.URL, "ENDPOINT_URL_EC2": server.URL, "ENDPOINT_URL_PRICING": server.URL, "EC2_METADATA_DISABLED": "true",
-		"ACCESS_KEY_ID": ec2test.AccessKey, "SECRET_ACCESS_KEY": ec2test.SecretKey, "SESSION_TOKEN": "",
-		"PROFILE": "", "CONFIG_FILE": "/dev/null", "SHARED_CREDENTIALS_FILE": "/dev/null",
-	} {
-		t.Setenv("AWS_"+name, value)
-	}
-}
-
 func TestContract(t *testing.T) {
 	f, refused := newFixture(), ec2test.Settings()
 	f.PageSize, refused.GetEc2().LaunchTemplate = 1, "missing"
-	serveAsAWS(t, f)
+	ec2test.Serve(t, f)
 	providertest.Run(t, providertest.Backend{
 		New: ec2.New, Settings: f.settings, Refused: refused,
 		Machines: func(id string) int { return len(f.Running(id)) },
@@ -95,7 +80,7 @@ func TestContract(t *testing.T) {
 }
 
 func TestNewKeysAreRead(t *testing.T) {
-	serveAsAWS(t, ec2test.New())
+	ec2test.Serve(t, ec2test.New())
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "old")
 	p := providertest.Backend{New: ec2.New, Settings: ec2test.Settings()}.Open(t, "one", "pool")
 	_, err := p.List(t.Context())
@@ -106,7 +91,7 @@ func TestNewKeysAreRead(t *testing.T) {
 }
 
 func TestWebPageIsNoEmptyList(t *testing.T) {
-	serveAsAWS(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>Log in</html>") }))
+	ec2test.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>Log in</html>") }))
 	_, err := providertest.Backend{New: ec2.New, Settings: ec2test.Settings()}.Open(t, "one", "pool").List(t.Context())
 	wantError(t, err, nil, "Log in")
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -95,6 +96,20 @@ func Settings() *volleyv1.Provider {
 	return &volleyv1.Provider{Kind: &volleyv1.Provider_Ec2{Ec2: &volleyv1.Ec2Provider{
 		Region: Region, LaunchTemplate: "workers", InstanceTypes: []string{"c6i"},
 	}}}
+}
+
+// Serve points the AWS clients of this process and its children to a handler on loopback.
+func Serve(t *testing.T, handler http.Handler) {
+	t.Helper()
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	for name, value := range map[string]string{
+		"ENDPOINT_URL": server.URL, "ENDPOINT_URL_EC2": server.URL, "ENDPOINT_URL_PRICING": server.URL, "EC2_METADATA_DISABLED": "true",
+		"ACCESS_KEY_ID": AccessKey, "SECRET_ACCESS_KEY": SecretKey, "SESSION_TOKEN": "",
+		"PROFILE": "", "CONFIG_FILE": "/dev/null", "SHARED_CREDENTIALS_FILE": "/dev/null",
+	} {
+		t.Setenv("AWS_"+name, value)
+	}
 }
 
 // NewProvider is ec2.New for a provider that calls c without a socket.
