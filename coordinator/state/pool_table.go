@@ -32,6 +32,8 @@ type PoolTable struct {
 	// choices caches Choices as of that value of State.WorkerChanges. It is no part of the state: reads fill it.
 	choices     map[choicesKey][]string
 	choicesAsOf uint64
+	// machineWaits is no part of the state either: only the leader has it, and no entry depends on it.
+	machineWaits MachineWaits
 
 	queues  queueTable
 	workers *workerTable
@@ -52,6 +54,9 @@ func (t *PoolTable) InUse() bool { return len(t.configured)+len(t.byQueue) > 0 }
 
 // Changes grows whenever the settings of a pool, or the pools of a queue, change.
 func (t *PoolTable) Changes() uint64 { return t.changes }
+
+// SetMachineWaits notes the scaler's latest findings, for explanations. It may be called where the state is read.
+func (t *PoolTable) SetMachineWaits(waits MachineWaits) { t.machineWaits = waits }
 
 // Get returns the pool of a name. There is one for every name.
 func (t *PoolTable) Get(name string) *Pool {

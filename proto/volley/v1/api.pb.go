@@ -254,6 +254,86 @@ func (WaitTier) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_api_proto_rawDescGZIP(), []int{3}
 }
 
+// MachineCause is ordered: the lower, the nearer the job is to a machine.
+type MachineCause int32
+
+const (
+	MachineCause_MACHINE_CAUSE_UNSPECIFIED MachineCause = 0
+	MachineCause_MACHINE_CAUSE_COMING      MachineCause = 1
+	// The tasks will have started before another machine could.
+	MachineCause_MACHINE_CAUSE_NOT_NEEDED MachineCause = 2
+	MachineCause_MACHINE_CAUSE_AT_MAXIMUM MachineCause = 3
+	// The job's deadline leaves time to wait for a Spot machine.
+	MachineCause_MACHINE_CAUSE_AWAITS_SPOT MachineCause = 4
+	// The provider has no capacity or does not answer. It is asked again.
+	MachineCause_MACHINE_CAUSE_REFUSED     MachineCause = 5
+	MachineCause_MACHINE_CAUSE_OVER_BUDGET MachineCause = 6
+	// This one and the following last until somebody changes something.
+	MachineCause_MACHINE_CAUSE_PAUSED MachineCause = 7
+	// The job needs more at once than the pool may ever have.
+	MachineCause_MACHINE_CAUSE_MAXIMUM_TOO_LOW MachineCause = 8
+	// A task takes longer than a machine lives.
+	MachineCause_MACHINE_CAUSE_TASK_TOO_LONG MachineCause = 9
+	MachineCause_MACHINE_CAUSE_NO_OFFER_FITS MachineCause = 10
+)
+
+// Enum value maps for MachineCause.
+var (
+	MachineCause_name = map[int32]string{
+		0:  "MACHINE_CAUSE_UNSPECIFIED",
+		1:  "MACHINE_CAUSE_COMING",
+		2:  "MACHINE_CAUSE_NOT_NEEDED",
+		3:  "MACHINE_CAUSE_AT_MAXIMUM",
+		4:  "MACHINE_CAUSE_AWAITS_SPOT",
+		5:  "MACHINE_CAUSE_REFUSED",
+		6:  "MACHINE_CAUSE_OVER_BUDGET",
+		7:  "MACHINE_CAUSE_PAUSED",
+		8:  "MACHINE_CAUSE_MAXIMUM_TOO_LOW",
+		9:  "MACHINE_CAUSE_TASK_TOO_LONG",
+		10: "MACHINE_CAUSE_NO_OFFER_FITS",
+	}
+	MachineCause_value = map[string]int32{
+		"MACHINE_CAUSE_UNSPECIFIED":     0,
+		"MACHINE_CAUSE_COMING":          1,
+		"MACHINE_CAUSE_NOT_NEEDED":      2,
+		"MACHINE_CAUSE_AT_MAXIMUM":      3,
+		"MACHINE_CAUSE_AWAITS_SPOT":     4,
+		"MACHINE_CAUSE_REFUSED":         5,
+		"MACHINE_CAUSE_OVER_BUDGET":     6,
+		"MACHINE_CAUSE_PAUSED":          7,
+		"MACHINE_CAUSE_MAXIMUM_TOO_LOW": 8,
+		"MACHINE_CAUSE_TASK_TOO_LONG":   9,
+		"MACHINE_CAUSE_NO_OFFER_FITS":   10,
+	}
+)
+
+func (x MachineCause) Enum() *MachineCause {
+	p := new(MachineCause)
+	*p = x
+	return p
+}
+
+func (x MachineCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MachineCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_api_proto_enumTypes[4].Descriptor()
+}
+
+func (MachineCause) Type() protoreflect.EnumType {
+	return &file_volley_v1_api_proto_enumTypes[4]
+}
+
+func (x MachineCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MachineCause.Descriptor instead.
+func (MachineCause) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
 type NodeState int32
 
 const (
@@ -310,11 +390,11 @@ func (x NodeState) String() string {
 }
 
 func (NodeState) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_api_proto_enumTypes[4].Descriptor()
+	return file_volley_v1_api_proto_enumTypes[5].Descriptor()
 }
 
 func (NodeState) Type() protoreflect.EnumType {
-	return &file_volley_v1_api_proto_enumTypes[4]
+	return &file_volley_v1_api_proto_enumTypes[5]
 }
 
 func (x NodeState) Number() protoreflect.EnumNumber {
@@ -323,7 +403,7 @@ func (x NodeState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeState.Descriptor instead.
 func (NodeState) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 // DeviceState says whether tasks get the device.
@@ -374,11 +454,11 @@ func (x DeviceState) String() string {
 }
 
 func (DeviceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_api_proto_enumTypes[5].Descriptor()
+	return file_volley_v1_api_proto_enumTypes[6].Descriptor()
 }
 
 func (DeviceState) Type() protoreflect.EnumType {
-	return &file_volley_v1_api_proto_enumTypes[5]
+	return &file_volley_v1_api_proto_enumTypes[6]
 }
 
 func (x DeviceState) Number() protoreflect.EnumNumber {
@@ -387,7 +467,7 @@ func (x DeviceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DeviceState.Descriptor instead.
 func (DeviceState) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 type GossipState int32
@@ -433,11 +513,11 @@ func (x GossipState) String() string {
 }
 
 func (GossipState) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_api_proto_enumTypes[6].Descriptor()
+	return file_volley_v1_api_proto_enumTypes[7].Descriptor()
 }
 
 func (GossipState) Type() protoreflect.EnumType {
-	return &file_volley_v1_api_proto_enumTypes[6]
+	return &file_volley_v1_api_proto_enumTypes[7]
 }
 
 func (x GossipState) Number() protoreflect.EnumNumber {
@@ -446,7 +526,7 @@ func (x GossipState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use GossipState.Descriptor instead.
 func (GossipState) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 type SubmitJobRequest struct {
@@ -3320,7 +3400,11 @@ type ExplainJobResponse struct {
 	// work ended.
 	BlockCause BlockCause `protobuf:"varint,8,opt,name=block_cause,json=blockCause,proto3,enum=volley.v1.BlockCause" json:"block_cause,omitempty"`
 	// Set if it waits for, or has failed because of, a dependency or a step.
-	Cause         *RootCause `protobuf:"bytes,250,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause *RootCause `protobuf:"bytes,250,opt,name=cause,proto3" json:"cause,omitempty"`
+	// What each pool with a provider does for its waiting tasks. `reason` says it
+	// too. If no node and no pool can run them until somebody changes something,
+	// `tier` is MISCONFIGURED.
+	MachineWaits  []*MachineWait `protobuf:"bytes,280,rep,name=machine_waits,json=machineWaits,proto3" json:"machine_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3418,6 +3502,75 @@ func (x *ExplainJobResponse) GetCause() *RootCause {
 	return nil
 }
 
+func (x *ExplainJobResponse) GetMachineWaits() []*MachineWait {
+	if x != nil {
+		return x.MachineWaits
+	}
+	return nil
+}
+
+// MachineWait says that a pool starts machines for a job, or why not.
+type MachineWait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pool  string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	Cause MachineCause           `protobuf:"varint,2,opt,name=cause,proto3,enum=volley.v1.MachineCause" json:"cause,omitempty"`
+	// Words that follow "pool NAME", as in "is at its maximum of 4 machines".
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineWait) Reset() {
+	*x = MachineWait{}
+	mi := &file_volley_v1_api_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineWait) ProtoMessage() {}
+
+func (x *MachineWait) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineWait.ProtoReflect.Descriptor instead.
+func (*MachineWait) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *MachineWait) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *MachineWait) GetCause() MachineCause {
+	if x != nil {
+		return x.Cause
+	}
+	return MachineCause_MACHINE_CAUSE_UNSPECIFIED
+}
+
+func (x *MachineWait) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // RootCause is the end of a chain of dependencies or steps: what runs, waits or
 // has failed for a reason of its own.
 type RootCause struct {
@@ -3437,7 +3590,7 @@ type RootCause struct {
 
 func (x *RootCause) Reset() {
 	*x = RootCause{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3602,7 @@ func (x *RootCause) String() string {
 func (*RootCause) ProtoMessage() {}
 
 func (x *RootCause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3615,7 @@ func (x *RootCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
 func (*RootCause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RootCause) GetJobId() string {
@@ -3514,7 +3667,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3679,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3692,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -3585,7 +3738,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3750,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3763,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 type ListNodesResponse struct {
@@ -3625,7 +3778,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3790,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3803,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3722,7 +3875,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3887,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3900,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Node) GetId() string {
@@ -3968,7 +4121,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3980,7 +4133,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3993,7 +4146,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -4043,7 +4196,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4055,7 +4208,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4068,7 +4221,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -4123,7 +4276,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4288,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4301,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -4168,7 +4321,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4180,7 +4333,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4193,7 +4346,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -4230,7 +4383,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4395,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4408,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -4399,7 +4552,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4564,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4577,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -4517,7 +4670,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4682,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4695,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -4570,7 +4723,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4735,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4748,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -4650,7 +4803,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4815,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4828,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4812,7 +4965,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +4977,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4990,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4904,7 +5057,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4916,7 +5069,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4929,7 +5082,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -5045,7 +5198,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5210,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5070,7 +5223,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 type GetServerInfoResponse struct {
@@ -5106,7 +5259,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5118,7 +5271,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +5284,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -5244,7 +5397,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5256,7 +5409,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5269,7 +5422,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -5332,7 +5485,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5344,7 +5497,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5357,7 +5510,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -5405,7 +5558,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5417,7 +5570,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5430,7 +5583,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5449,7 +5602,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5461,7 +5614,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5474,7 +5627,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5495,7 +5648,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5507,7 +5660,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5520,7 +5673,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5545,7 +5698,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5557,7 +5710,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5570,7 +5723,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 type GetBlobRequest struct {
@@ -5582,7 +5735,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5594,7 +5747,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5607,7 +5760,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -5626,7 +5779,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5638,7 +5791,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5651,7 +5804,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -5897,7 +6050,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x8a\x03\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xc8\x03\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -5908,7 +6061,12 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04turn\x18\a \x01(\v2\x0f.volley.v1.TurnR\x04turn\x126\n" +
 	"\vblock_cause\x18\b \x01(\x0e2\x15.volley.v1.BlockCauseR\n" +
 	"blockCause\x12+\n" +
-	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\"\xaa\x01\n" +
+	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\x12<\n" +
+	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\"d\n" +
+	"\vMachineWait\x12\x12\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
+	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xaa\x01\n" +
 	"\tRootCause\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12?\n" +
@@ -6148,7 +6306,20 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x12WAIT_TIER_PRIORITY\x10\x06\x12\x16\n" +
 	"\x12WAIT_TIER_CAPACITY\x10\a\x12\x18\n" +
 	"\x14WAIT_TIER_NO_WORKERS\x10\b\x12\x19\n" +
-	"\x15WAIT_TIER_DISPATCHING\x10\t*\xd0\x01\n" +
+	"\x15WAIT_TIER_DISPATCHING\x10\t*\xdb\x02\n" +
+	"\fMachineCause\x12\x1d\n" +
+	"\x19MACHINE_CAUSE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14MACHINE_CAUSE_COMING\x10\x01\x12\x1c\n" +
+	"\x18MACHINE_CAUSE_NOT_NEEDED\x10\x02\x12\x1c\n" +
+	"\x18MACHINE_CAUSE_AT_MAXIMUM\x10\x03\x12\x1d\n" +
+	"\x19MACHINE_CAUSE_AWAITS_SPOT\x10\x04\x12\x19\n" +
+	"\x15MACHINE_CAUSE_REFUSED\x10\x05\x12\x1d\n" +
+	"\x19MACHINE_CAUSE_OVER_BUDGET\x10\x06\x12\x18\n" +
+	"\x14MACHINE_CAUSE_PAUSED\x10\a\x12!\n" +
+	"\x1dMACHINE_CAUSE_MAXIMUM_TOO_LOW\x10\b\x12\x1f\n" +
+	"\x1bMACHINE_CAUSE_TASK_TOO_LONG\x10\t\x12\x1f\n" +
+	"\x1bMACHINE_CAUSE_NO_OFFER_FITS\x10\n" +
+	"*\xd0\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_STATE_READY\x10\x01\x12\x1b\n" +
@@ -6211,216 +6382,220 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 	return file_volley_v1_api_proto_rawDescData
 }
 
-var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
 	(ResultOrder)(0),                 // 2: volley.v1.ResultOrder
 	(WaitTier)(0),                    // 3: volley.v1.WaitTier
-	(NodeState)(0),                   // 4: volley.v1.NodeState
-	(DeviceState)(0),                 // 5: volley.v1.DeviceState
-	(GossipState)(0),                 // 6: volley.v1.GossipState
-	(*SubmitJobRequest)(nil),         // 7: volley.v1.SubmitJobRequest
-	(*SubmitJobResponse)(nil),        // 8: volley.v1.SubmitJobResponse
-	(*PlanJobRequest)(nil),           // 9: volley.v1.PlanJobRequest
-	(*PlanJobResponse)(nil),          // 10: volley.v1.PlanJobResponse
-	(*DeferredPlan)(nil),             // 11: volley.v1.DeferredPlan
-	(*RunReason)(nil),                // 12: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 13: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 14: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 15: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 16: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 17: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 18: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 19: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 20: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 21: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 22: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 23: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 24: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 25: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 26: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 27: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 28: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 29: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 30: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 31: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 32: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 33: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 34: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 35: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 36: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 37: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 38: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 39: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 40: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 41: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 42: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 43: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 44: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 45: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 46: volley.v1.ExplainJobResponse
-	(*RootCause)(nil),                // 47: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 48: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 49: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 50: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 51: volley.v1.Node
-	(*DiskShortage)(nil),             // 52: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 53: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 54: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 55: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 56: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 57: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 58: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 59: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 60: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 61: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 62: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 63: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 64: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 65: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 66: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 67: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 68: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 69: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 70: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 71: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 72: volley.v1.GetBlobResponse
-	nil,                              // 73: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 74: volley.v1.JobSpec
-	(*Job)(nil),                      // 75: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 76: volley.v1.GetFlowResponse
-	(*Dependency)(nil),               // 77: volley.v1.Dependency
-	(*Child)(nil),                    // 78: volley.v1.Child
-	(JobState)(0),                    // 79: volley.v1.JobState
-	(*Label)(nil),                    // 80: volley.v1.Label
-	(*Turn)(nil),                     // 81: volley.v1.Turn
-	(BlockCause)(0),                  // 82: volley.v1.BlockCause
-	(*Resources)(nil),                // 83: volley.v1.Resources
-	(*ImageSupport)(nil),             // 84: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 85: volley.v1.Saving
-	(*MetricSeries)(nil),             // 86: volley.v1.MetricSeries
+	(MachineCause)(0),                // 4: volley.v1.MachineCause
+	(NodeState)(0),                   // 5: volley.v1.NodeState
+	(DeviceState)(0),                 // 6: volley.v1.DeviceState
+	(GossipState)(0),                 // 7: volley.v1.GossipState
+	(*SubmitJobRequest)(nil),         // 8: volley.v1.SubmitJobRequest
+	(*SubmitJobResponse)(nil),        // 9: volley.v1.SubmitJobResponse
+	(*PlanJobRequest)(nil),           // 10: volley.v1.PlanJobRequest
+	(*PlanJobResponse)(nil),          // 11: volley.v1.PlanJobResponse
+	(*DeferredPlan)(nil),             // 12: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 13: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 14: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 15: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 16: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 17: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 18: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 19: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 20: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 21: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 22: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 23: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 24: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 25: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 26: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 27: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 28: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 29: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 30: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 31: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 32: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 33: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 34: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 35: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 36: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 37: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 38: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 39: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 40: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 41: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 42: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 43: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 44: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 45: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 46: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 47: volley.v1.ExplainJobResponse
+	(*MachineWait)(nil),              // 48: volley.v1.MachineWait
+	(*RootCause)(nil),                // 49: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 50: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 51: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 52: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 53: volley.v1.Node
+	(*DiskShortage)(nil),             // 54: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 55: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 56: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 57: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 58: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 59: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 60: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 61: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 62: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 63: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 64: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 65: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 66: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 67: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 68: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 69: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 70: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 71: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 72: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 73: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 74: volley.v1.GetBlobResponse
+	nil,                              // 75: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 76: volley.v1.JobSpec
+	(*Job)(nil),                      // 77: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 78: volley.v1.GetFlowResponse
+	(*Dependency)(nil),               // 79: volley.v1.Dependency
+	(*Child)(nil),                    // 80: volley.v1.Child
+	(JobState)(0),                    // 81: volley.v1.JobState
+	(*Label)(nil),                    // 82: volley.v1.Label
+	(*Turn)(nil),                     // 83: volley.v1.Turn
+	(BlockCause)(0),                  // 84: volley.v1.BlockCause
+	(*Resources)(nil),                // 85: volley.v1.Resources
+	(*ImageSupport)(nil),             // 86: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 87: volley.v1.Saving
+	(*MetricSeries)(nil),             // 88: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	74, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	75, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	74, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	13, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	12, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	11, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	76, // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	77, // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	16, // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	73, // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	75, // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	78, // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	74, // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	77, // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	18, // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	17, // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	79, // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	80, // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	76, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	77, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	76, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	14, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	13, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	12, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	78, // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	79, // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	17, // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	75, // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	77, // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	80, // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	76, // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	79, // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	19, // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	18, // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	81, // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	82, // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,  // 18: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	75, // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	79, // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	78, // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	75, // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	77, // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	81, // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	80, // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	77, // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
 	1,  // 23: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	38, // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	34, // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	39, // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	35, // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
 	1,  // 26: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	36, // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	37, // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	37, // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	37, // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	37, // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	38, // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	38, // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	38, // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
 	1,  // 31: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
 	1,  // 32: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	35, // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	79, // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	36, // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	81, // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
 	1,  // 35: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	42, // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	43, // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
 	1,  // 37: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	79, // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	81, // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
 	2,  // 39: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	78, // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	79, // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	80, // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	81, // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,  // 42: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	48, // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	48, // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	81, // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	82, // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	47, // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	46, // 48: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	51, // 49: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	51, // 50: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 51: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	83, // 52: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	83, // 53: volley.v1.Node.used:type_name -> volley.v1.Resources
-	80, // 54: volley.v1.Node.labels:type_name -> volley.v1.Label
-	62, // 55: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	53, // 56: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	52, // 57: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	84, // 58: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	56, // 59: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 60: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	57, // 61: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	61, // 62: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	60, // 63: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	83, // 64: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	85, // 65: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	86, // 66: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	6,  // 67: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	65, // 68: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	66, // 69: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	46, // 70: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 71: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	14, // 72: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	19, // 73: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	21, // 74: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	23, // 75: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	25, // 76: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	27, // 77: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	29, // 78: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	31, // 79: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	33, // 80: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	40, // 81: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	43, // 82: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	45, // 83: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 84: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	49, // 85: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	54, // 86: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	58, // 87: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	63, // 88: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	67, // 89: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	69, // 90: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	71, // 91: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 92: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	15, // 93: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	20, // 94: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	22, // 95: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	24, // 96: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	26, // 97: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	28, // 98: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	30, // 99: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	32, // 100: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	39, // 101: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	41, // 102: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	44, // 103: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	46, // 104: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 105: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	50, // 106: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	55, // 107: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	59, // 108: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	64, // 109: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	68, // 110: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	70, // 111: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	72, // 112: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	92, // [92:113] is the sub-list for method output_type
-	71, // [71:92] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	50, // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	50, // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	83, // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	84, // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	49, // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	48, // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	4,  // 49: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	47, // 50: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	53, // 51: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	53, // 52: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,  // 53: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	85, // 54: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	85, // 55: volley.v1.Node.used:type_name -> volley.v1.Resources
+	82, // 56: volley.v1.Node.labels:type_name -> volley.v1.Label
+	64, // 57: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	55, // 58: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	54, // 59: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	86, // 60: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	58, // 61: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,  // 62: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	59, // 63: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	63, // 64: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	62, // 65: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	85, // 66: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	87, // 67: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	88, // 68: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,  // 69: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	67, // 70: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	68, // 71: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	47, // 72: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	8,  // 73: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	15, // 74: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	20, // 75: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	22, // 76: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	24, // 77: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	26, // 78: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	28, // 79: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	30, // 80: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	32, // 81: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	34, // 82: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	41, // 83: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	44, // 84: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	46, // 85: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	10, // 86: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	51, // 87: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	56, // 88: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	60, // 89: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	65, // 90: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	69, // 91: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	71, // 92: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	73, // 93: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	9,  // 94: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	16, // 95: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	21, // 96: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	23, // 97: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	25, // 98: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	27, // 99: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	29, // 100: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	31, // 101: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	33, // 102: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	40, // 103: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	42, // 104: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	45, // 105: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	47, // 106: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	11, // 107: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	52, // 108: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	57, // 109: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	61, // 110: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	66, // 111: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	70, // 112: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	72, // 113: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	74, // 114: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	94, // [94:115] is the sub-list for method output_type
+	73, // [73:94] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6435,17 +6610,17 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[46].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   67,
+			NumEnums:      8,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

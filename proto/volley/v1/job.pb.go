@@ -771,6 +771,9 @@ type JobSpec struct {
 	// backfilling ahead of a large job. 0: `timeout_ms`, or the measured
 	// duration. It never stops a task.
 	EstimateMs int64 `protobuf:"varint,21,opt,name=estimate_ms,json=estimateMs,proto3" json:"estimate_ms,omitempty"`
+	// When the job should have ended. Until that is at risk, pools wait for Spot
+	// machines for it. It never stops a task.
+	Deadline *Deadline `protobuf:"bytes,280,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// A task needs a permit under all of these limits, at most 8, to start, and
 	// holds it until it ends. Exclusive with `multi_node`.
 	Limits []*LimitUse `protobuf:"bytes,22,rep,name=limits,proto3" json:"limits,omitempty"`
@@ -1083,6 +1086,13 @@ func (x *JobSpec) GetEstimateMs() int64 {
 		return x.EstimateMs
 	}
 	return 0
+}
+
+func (x *JobSpec) GetDeadline() *Deadline {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
 }
 
 func (x *JobSpec) GetLimits() []*LimitUse {
@@ -4091,6 +4101,61 @@ func (x *Retry) GetRules() []*RetryRule {
 	return nil
 }
 
+// Deadline has exactly one of its fields.
+type Deadline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Milliseconds from the submit.
+	AfterMs int64 `protobuf:"varint,1,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
+	// Unix milliseconds.
+	At            int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deadline) Reset() {
+	*x = Deadline{}
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deadline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deadline) ProtoMessage() {}
+
+func (x *Deadline) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
+func (*Deadline) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Deadline) GetAfterMs() int64 {
+	if x != nil {
+		return x.AfterMs
+	}
+	return 0
+}
+
+func (x *Deadline) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 // MaxFailures is how many tasks, and how many records of a map, may fail by
 // themselves with no attempt left. At most one field is set; with neither, none
 // may.
@@ -4105,7 +4170,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4117,7 +4182,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4130,7 +4195,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -4161,7 +4226,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4238,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4251,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -4231,7 +4296,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4243,7 +4308,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4256,7 +4321,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -4297,7 +4362,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4374,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4387,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -4377,7 +4442,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4389,7 +4454,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4402,7 +4467,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -4509,7 +4574,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +4586,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +4599,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -4567,7 +4632,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4644,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4657,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Metric) GetName() string {
@@ -4657,7 +4722,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4734,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4747,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Input) GetPath() string {
@@ -4782,7 +4847,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4859,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4872,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -4852,7 +4917,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4864,7 +4929,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4877,7 +4942,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -5032,7 +5097,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5044,7 +5109,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5057,7 +5122,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Job) GetId() string {
@@ -5391,7 +5456,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5403,7 +5468,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5416,7 +5481,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -5485,7 +5550,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5562,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5575,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -5555,7 +5620,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5567,7 +5632,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5580,7 +5645,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -5621,7 +5686,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5633,7 +5698,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5646,7 +5711,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -5693,7 +5758,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +5770,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +5783,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -5841,7 +5906,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5853,7 +5918,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5866,7 +5931,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -5996,7 +6061,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6008,7 +6073,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6021,7 +6086,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6171,7 +6236,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6248,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6261,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -6238,7 +6303,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6250,7 +6315,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6263,7 +6328,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -6298,7 +6363,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\"\x93\x11\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\"\xcb\x11\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6341,7 +6406,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vsweep_point\x18\x8c\x01 \x01(\v2\x15.volley.v1.SweepPointB\x04\x80\xd3\x18\bR\n" +
 	"sweepPoint\x12\x1f\n" +
 	"\vestimate_ms\x18\x15 \x01(\x03R\n" +
-	"estimateMs\x12+\n" +
+	"estimateMs\x126\n" +
+	"\bdeadline\x18\x98\x02 \x01(\v2\x13.volley.v1.DeadlineB\x04\x80\xd3\x18\bR\bdeadline\x12+\n" +
 	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x125\n" +
 	"\n" +
 	"checkpoint\x18\x17 \x01(\v2\x15.volley.v1.CheckpointR\n" +
@@ -6595,7 +6661,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tby_number\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\bbyNumber\"O\n" +
 	"\x05Retry\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\x05R\battempts\x12*\n" +
-	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\"I\n" +
+	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\"A\n" +
+	"\bDeadline\x12\x1f\n" +
+	"\bafter_ms\x18\x01 \x01(\x03B\x04\x80\xd3\x18\bR\aafterMs\x12\x14\n" +
+	"\x02at\x18\x02 \x01(\x03B\x04\x80\xd3\x18\bR\x02at\"I\n" +
 	"\vMaxFailures\x12\x1a\n" +
 	"\x05count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x05count\x12\x1e\n" +
 	"\apercent\x18\x02 \x01(\x01B\x04\x80\xd3\x18\bR\apercent\"\xa4\x01\n" +
@@ -6908,7 +6977,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -6954,144 +7023,146 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Resources)(nil),        // 41: volley.v1.Resources
 	(*GpuRequest)(nil),       // 42: volley.v1.GpuRequest
 	(*Retry)(nil),            // 43: volley.v1.Retry
-	(*MaxFailures)(nil),      // 44: volley.v1.MaxFailures
-	(*RetryRule)(nil),        // 45: volley.v1.RetryRule
-	(*Dependency)(nil),       // 46: volley.v1.Dependency
-	(*Deferred)(nil),         // 47: volley.v1.Deferred
-	(*DeferredRecords)(nil),  // 48: volley.v1.DeferredRecords
-	(*LateValues)(nil),       // 49: volley.v1.LateValues
-	(*Metric)(nil),           // 50: volley.v1.Metric
-	(*Input)(nil),            // 51: volley.v1.Input
-	(*ProjectLayout)(nil),    // 52: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 53: volley.v1.Counts
-	(*Job)(nil),              // 54: volley.v1.Job
-	(*RecordCounts)(nil),     // 55: volley.v1.RecordCounts
-	(*Money)(nil),            // 56: volley.v1.Money
-	(*Interruptions)(nil),    // 57: volley.v1.Interruptions
-	(*Best)(nil),             // 58: volley.v1.Best
-	(*Attempt)(nil),          // 59: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 60: volley.v1.GpuUsage
-	(*Child)(nil),            // 61: volley.v1.Child
-	(*Saved)(nil),            // 62: volley.v1.Saved
-	(*Saving)(nil),           // 63: volley.v1.Saving
-	(*ResultTable)(nil),      // 64: volley.v1.ResultTable
-	(*Companion)(nil),        // 65: volley.v1.Companion
-	(*JobInputs)(nil),        // 66: volley.v1.JobInputs
-	(*Outputs)(nil),          // 67: volley.v1.Outputs
-	(*LimitUse)(nil),         // 68: volley.v1.LimitUse
-	(*Container)(nil),        // 69: volley.v1.Container
-	(*Tag)(nil),              // 70: volley.v1.Tag
-	(*Provenance)(nil),       // 71: volley.v1.Provenance
-	(*StopRule)(nil),         // 72: volley.v1.StopRule
-	(*Firing)(nil),           // 73: volley.v1.Firing
-	(*Notify)(nil),           // 74: volley.v1.Notify
-	(*BusinessCalendar)(nil), // 75: volley.v1.BusinessCalendar
-	(*Submitter)(nil),        // 76: volley.v1.Submitter
-	(*Grow)(nil),             // 77: volley.v1.Grow
-	(*ImageWait)(nil),        // 78: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 79: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 80: volley.v1.EarlyStop
+	(*Deadline)(nil),         // 44: volley.v1.Deadline
+	(*MaxFailures)(nil),      // 45: volley.v1.MaxFailures
+	(*RetryRule)(nil),        // 46: volley.v1.RetryRule
+	(*Dependency)(nil),       // 47: volley.v1.Dependency
+	(*Deferred)(nil),         // 48: volley.v1.Deferred
+	(*DeferredRecords)(nil),  // 49: volley.v1.DeferredRecords
+	(*LateValues)(nil),       // 50: volley.v1.LateValues
+	(*Metric)(nil),           // 51: volley.v1.Metric
+	(*Input)(nil),            // 52: volley.v1.Input
+	(*ProjectLayout)(nil),    // 53: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 54: volley.v1.Counts
+	(*Job)(nil),              // 55: volley.v1.Job
+	(*RecordCounts)(nil),     // 56: volley.v1.RecordCounts
+	(*Money)(nil),            // 57: volley.v1.Money
+	(*Interruptions)(nil),    // 58: volley.v1.Interruptions
+	(*Best)(nil),             // 59: volley.v1.Best
+	(*Attempt)(nil),          // 60: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 61: volley.v1.GpuUsage
+	(*Child)(nil),            // 62: volley.v1.Child
+	(*Saved)(nil),            // 63: volley.v1.Saved
+	(*Saving)(nil),           // 64: volley.v1.Saving
+	(*ResultTable)(nil),      // 65: volley.v1.ResultTable
+	(*Companion)(nil),        // 66: volley.v1.Companion
+	(*JobInputs)(nil),        // 67: volley.v1.JobInputs
+	(*Outputs)(nil),          // 68: volley.v1.Outputs
+	(*LimitUse)(nil),         // 69: volley.v1.LimitUse
+	(*Container)(nil),        // 70: volley.v1.Container
+	(*Tag)(nil),              // 71: volley.v1.Tag
+	(*Provenance)(nil),       // 72: volley.v1.Provenance
+	(*StopRule)(nil),         // 73: volley.v1.StopRule
+	(*Firing)(nil),           // 74: volley.v1.Firing
+	(*Notify)(nil),           // 75: volley.v1.Notify
+	(*BusinessCalendar)(nil), // 76: volley.v1.BusinessCalendar
+	(*Submitter)(nil),        // 77: volley.v1.Submitter
+	(*Grow)(nil),             // 78: volley.v1.Grow
+	(*ImageWait)(nil),        // 79: volley.v1.ImageWait
+	(*OutputFile)(nil),       // 80: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 81: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
 	28, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
 	41, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
 	43, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	44, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	46, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	47, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	50, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	64, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	65, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	52, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	51, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	66, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	67, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	45, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	47, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	48, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	51, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	65, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	66, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	53, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	52, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	67, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	68, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	27, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	68, // 18: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	20, // 19: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18, // 20: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19, // 21: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	69, // 22: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	15, // 23: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	70, // 24: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16, // 25: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	71, // 26: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	72, // 27: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	12, // 28: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14, // 29: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	73, // 30: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	74, // 31: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	13, // 32: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	75, // 33: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	76, // 34: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11, // 35: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27, // 36: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27, // 37: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17, // 38: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21, // 39: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27, // 40: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 41: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 42: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25, // 43: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29, // 44: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26, // 45: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	41, // 46: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29, // 47: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	36, // 48: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 49: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	32, // 50: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	30, // 51: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	31, // 52: volley.v1.Table.cells:type_name -> volley.v1.Value
-	33, // 53: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	34, // 54: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	35, // 55: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	31, // 56: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 57: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 58: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 59: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	40, // 60: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	37, // 61: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 62: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	77, // 63: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	38, // 64: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	38, // 65: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	39, // 66: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	42, // 67: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	45, // 68: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 69: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 70: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	48, // 71: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 72: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	49, // 73: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27, // 74: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,  // 75: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 76: volley.v1.Job.state:type_name -> volley.v1.JobState
-	53, // 77: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27, // 78: volley.v1.Job.labels:type_name -> volley.v1.Label
-	58, // 79: volley.v1.Job.best:type_name -> volley.v1.Best
-	50, // 80: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	57, // 81: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	56, // 82: volley.v1.Job.cost:type_name -> volley.v1.Money
-	55, // 83: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	78, // 84: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	70, // 85: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	60, // 86: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 87: volley.v1.Child.state:type_name -> volley.v1.JobState
-	59, // 88: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	79, // 89: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	63, // 90: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	62, // 91: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	80, // 92: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 93: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	94, // [94:94] is the sub-list for method output_type
-	94, // [94:94] is the sub-list for method input_type
-	94, // [94:94] is the sub-list for extension type_name
-	94, // [94:94] is the sub-list for extension extendee
-	0,  // [0:94] is the sub-list for field type_name
+	44, // 18: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	69, // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	20, // 20: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18, // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19, // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	70, // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	15, // 24: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	71, // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16, // 26: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	72, // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	73, // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	12, // 29: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14, // 30: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	74, // 31: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	75, // 32: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	13, // 33: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	76, // 34: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	77, // 35: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11, // 36: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27, // 37: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27, // 38: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17, // 39: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21, // 40: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27, // 41: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 42: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 43: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25, // 44: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29, // 45: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26, // 46: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	41, // 47: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29, // 48: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	36, // 49: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 50: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	32, // 51: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	30, // 52: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	31, // 53: volley.v1.Table.cells:type_name -> volley.v1.Value
+	33, // 54: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	34, // 55: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	35, // 56: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	31, // 57: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 58: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 59: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 60: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	40, // 61: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	37, // 62: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 63: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	78, // 64: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	38, // 65: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	38, // 66: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	39, // 67: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	42, // 68: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	46, // 69: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 70: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 71: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	49, // 72: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 73: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	50, // 74: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27, // 75: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,  // 76: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 77: volley.v1.Job.state:type_name -> volley.v1.JobState
+	54, // 78: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27, // 79: volley.v1.Job.labels:type_name -> volley.v1.Label
+	59, // 80: volley.v1.Job.best:type_name -> volley.v1.Best
+	51, // 81: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	58, // 82: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	57, // 83: volley.v1.Job.cost:type_name -> volley.v1.Money
+	56, // 84: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	79, // 85: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	71, // 86: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	61, // 87: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 88: volley.v1.Child.state:type_name -> volley.v1.JobState
+	60, // 89: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	80, // 90: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	64, // 91: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	63, // 92: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	81, // 93: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 94: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	95, // [95:95] is the sub-list for method output_type
+	95, // [95:95] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7134,18 +7205,18 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[48].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[49].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[50].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[52].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[51].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

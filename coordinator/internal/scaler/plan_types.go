@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scaler
+
+import (
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Input is what Plan decides on. Plan runs where State may be read, and changes nothing.
+type Input struct {
+	State *state.State
+	Now   time.Time
+	// Pools are all that have a provider, by name.
+	Pools []PoolInput
+	// Memory is that of the last Decisions; the zero value at first.
+	Memory Memory
+}
+
+// PoolInput is what the driver knows of a pool.
+type PoolInput struct {
+	Settings *volleyv1.Pool
+	// Offers is empty until the provider has answered. OffersError says why it has not.
+	Offers      []*volleyv1.Offer
+	OffersError string
+	// Launches are those that have not ended and the latest that have, in any order.
+	Launches []*volleyv1.Launch
+	// Refused has the provider's words for each offer that must not be tried now, by name.
+	Refused      map[string]string
+	PausedReason string
+	// CostLastDay is what its machines have cost in the 24 hours before Now.
+	CostLastDay float64
+	History     *spotpolicy.History
+}
+
+// Decisions are what should happen now. What the driver leaves undone is decided again.
+type Decisions struct {
+	// Start has the most urgent first, with pool, offer, machines and image set.
+	Start []*volleyv1.Launch
+	End   []Ending
+	// Waits is for PoolTable.SetMachineWaits.
+	Waits  state.MachineWaits
+	Memory Memory
+}
+
+// Ending is a launch that should end, after its workers were drained.
+type Ending struct {
+	LaunchID, Reason string
+	// StopTasks: running tasks are stopped now and go on elsewhere, from their checkpoints. Else they finish.
+	StopTasks bool
+}
+
+// Memory is what one Plan tells the next. Losing it keeps idle machines longer, and may cost a launch in vain.
+type Memory struct{}
