@@ -23,6 +23,8 @@ import (
 type Backend struct {
 	New      func(provider.Config) (provider.Provider, error)
 	Settings *volleyv1.Provider
+	// Addr is that of Config.
+	Addr string
 	// Refused are settings that New accepts and for which Offers or Try returns ErrSettings.
 	Refused *volleyv1.Provider
 	// Machines counts the running machines of a launch. They must come to run by themselves.
@@ -45,7 +47,7 @@ func Run(t *testing.T, b Backend) {
 func (b Backend) Open(t *testing.T, cluster, pool string) provider.Provider {
 	t.Helper()
 	p, err := b.New(provider.Config{
-		Cluster: cluster, Pool: pool, Settings: b.Settings, Dir: filepath.Join(t.TempDir(), "pool"), Log: slog.New(slog.DiscardHandler),
+		Cluster: cluster, Pool: pool, Addr: b.Addr, Settings: b.Settings, Dir: filepath.Join(t.TempDir(), "pool"), Log: slog.New(slog.DiscardHandler),
 	})
 	must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
