@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ssh
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
+)
+
+// receiveProgram is one line that csh and fish read as sh does. gzip fails for a part of the file, and
+// `mv -n` leaves a copy alone that another host with the same home already runs.
+const receiveProgram = `/bin/sh -c 'p=%s; mkdir -p "${p%%/*}" && t=$(mktemp "$p.XXXXXX") && gzip -dc >"$t" && chmod 755 "$t" && mv -n "$t" "$p"; rm -f "$t"; test -f "$p"'`
+
+// program is the `volley` for the hosts.
+type program struct {
+	// local is the file to copy. Empty: the hosts have it.
+	local string
+	// remote is its path on a host, as a word of the shell.
+	remote string
+	// isOwn says that it is the program of this process.
+	isOwn bool
+}
+
+func findProgram(binary string) (p program, err error) {
+	p = program{local: binary, isOwn: binary == ""}
+	if p.isOwn {
+		if p.local, err = os.Executable(); err != nil {
+			return p, err
+		}
+	}
+	file, err := os.Open(p.local)
+	if errors.Is(err, fs.ErrNotExist) && !p.isOwn {
+		return program{remote: shell.Join(strings.TrimPrefix(binary, "~/"))}, nil
+	} else if err != nil {
+		return p, err
+	}
+	defer file.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, file)
+	p.remote = fmt.Sprintf(`"${XDG_CACHE_HOME:-$HOME/.cache}/volley/bin/%.12x/volley"`, hash.Sum(nil))
+	return p, err
+}
+
+// install returns the path of a program that runs on the host, which has answered a probe with found.
+func (p program) install(ctx context.Context, c *client, found answers) (path string, err error) {
+	platform := strings.NewReplacer(" ", "/", "x86_64", "amd64", "aarch64", "arm64").Replace(strings.ToLower(found.line("platform")))
+	problem := "no such file here or there"
+	if own := runtime.GOOS + "/" + runtime.GOARCH; p.isOwn && platform != own {
+		problem = "this one is for " + own
+	} else if p.local != "" && found["missing"] != nil {
+		if err := p.copyTo(ctx, c); err != nil {
+			return "", fmt.Errorf("copy volley: %w", err)
+		}
+		if found, err = c.runFunction(ctx, "", "check_program "+p.remote); err != nil {
+			return "", err
+		}
+	}
+	if path = found.line("program"); path == "" {
+		path = p.findSameVersion(ctx, c)
+	}
+	if path == "" {
+		return "", fmt.Errorf("volley does not run there (%s): give --binary a volley for %s that is built with CGO_ENABLED=0 or on that host, or put this version on its PATH",
+			cmp.Or(found.line("broken"), problem), platform)
+	}
+	return path, nil
+}
+
+func (p program) copyTo(ctx context.Context, c *client) error {
+	file, err := os.Open(p.local)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	reader, writer := io.Pipe()
+	go func() {
+		compressor, _ := gzip.NewWriterLevel(writer, gzip.BestSpeed) // the level is valid
+		_, err := io.Copy(compressor, file)
+		if err == nil {
+			err = compressor.Close()
+		}
+		writer.CloseWithError(err)
+	}()
+	_, err = c.runCommand(ctx, reader, fmt.Sprintf(receiveProgram, p.remote))
+	return errors.Join(err, reader.Close())
+}
+
+// findSameVersion returns the path of the host's own volley if it has our version.
+func (p program) findSameVersion(ctx context.Context, c *client) string {
+	found, _ := c.runFunction(ctx, "", `PATH=$PATH:$HOME/.local/bin:$HOME/bin:$HOME/go/bin; check_program volley`)
+	if theirs := strings.Fields(found.line("version")); len(theirs) >= 2 {
+		if ours, _ := shell.Run(ctx, nil, nil, p.local, "version"); strings.HasPrefix(ours, "volley "+theirs[1]+" ") {
+			return found.line("program")
+		}
+	}
+	return ""
+}
