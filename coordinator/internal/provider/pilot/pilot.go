@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package pilot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// defaultSeconds is the time of an allocation where the partition allows more.
+const defaultSeconds = 24 * 60 * 60
+
+// batchSystem is what differs between Slurm and PBS.
+type batchSystem interface {
+	listNodeKinds(ctx context.Context) ([]nodeKind, error)
+	// submitCommand reads a script and prints the job's id last.
+	submitCommand(name string, a allocation) []string
+	trySubmit(ctx context.Context, submit []string) error
+	// listJobs returns the user's jobs, with their names as LaunchID.
+	listJobs(ctx context.Context) ([]provider.Status, error)
+	cancelJob(ctx context.Context, name string) error
+	// spawnCommand is shell text that runs its arguments once on each node.
+	spawnCommand() string
+	// sizeFlags is shell text: the flags with which a worker offers what its job has got.
+	sizeFlags(a allocation) string
+}
+
+type pilotProvider struct {
+	settings *volleyv1.Provider
+	system   batchSystem
+	options  userOptions
+	binary   string
+	// The id of a launch after these makes the name of its job, and the stem of its files: .id, .log, .sh.
+	namePrefix, filePrefix string
+}
+
+// New returns the provider for cfg.Settings.Slurm or cfg.Settings.Pbs.
+func New(cfg provider.Config) (_ provider.Provider, err error) {
+	p := &pilotProvider{settings: cfg.Settings, namePrefix: "volley-" + shell.Mark(cfg.Cluster, cfg.Pool) + "-"}
+	if cfg.Settings.GetPbs() != nil {
+		p.system, p.options, err = newPBS(cfg.Settings.GetPbs().GetOptions())
+	} else {
+		p.system, p.options, err = newSlurm(cfg.Settings.GetSlurm().GetOptions())
+	}
+	cache, cacheErr := os.UserCacheDir()
+	own, ownErr := os.Executable()
+	if err := cmp.Or(err, cacheErr, ownErr); err != nil {
+		return nil, err
+	}
+	p.binary, p.filePrefix = cmp.Or(cfg.Settings.GetBinary(), own), filepath.Join(cache, "volley", "pilots", p.namePrefix)
+	p.options.allocation = p.options.withDefaults(allocationOf(cfg.Settings.GetSize(), 0, cfg.Settings.GetMaxRuntimeMs()))
+	return p, nil
+}
+
+// Offers has one offer for each size of node, those without GPUs and the commonest first.
+func (p *pilotProvider) Offers(ctx context.Context) (offers []*volleyv1.Offer, err error) {
+	kinds, err := p.system.listNodeKinds(ctx)
+	if err != nil {
+		return nil, asRefusal(provider.ErrSettings, err)
+	}
+	slices.SortStableFunc(kinds, func(a, b nodeKind) int { return cmp.Or(cmp.Compare(a.gpus, b.gpus), cmp.Compare(b.nodes, a.nodes)) })
+	isTooSmall := func(k nodeKind) bool {
+		return k.cpus < p.options.cpus || k.gpus < p.options.gpus || k.memory < p.options.memory
+	}
+	if fitting := slices.DeleteFunc(slices.Clone(kinds), isTooSmall); len(fitting) > 0 { // otherwise the server says what is wrong
+		kinds = fitting
+	}
+	for _, kind := range kinds {
+		kind.seconds = lowerLimit(kind.seconds, defaultSeconds)
+		a := p.options.withDefaults(kind.allocation)
+		offer := &volleyv1.Offer{
+			Name: kind.partition, Size: &volleyv1.Resources{CpuMilli: a.cpus * 1000, MemoryBytes: a.memory << 20, Gpu: a.gpus}, Resizable: true,
+			MachinesPerLaunch: uint32(p.options.nodes), MaxRuntimeMs: a.seconds * 1000, PricePerHour: p.settings.GetPricePerHour(),
+		}
+		if len(kinds) > 1 {
+			offer.Name += fmt.Sprintf(" cpu=%d,mem=%dG,gpu=%d", a.cpus, a.memory>>10, a.gpus)
+		}
+		if !slices.ContainsFunc(offers, func(o *volleyv1.Offer) bool { return o.GetName() == offer.GetName() }) {
+			offers = append(offers, offer)
+		}
+	}
+	return offers, nil
+}
+
+// buildJob returns the command that submits a launch, and the script that it reads.
+func (p *pilotProvider) buildJob(r provider.Request) (submit []string, script string) {
+	offer, stem := r.Launch.GetOffer(), shell.Join(p.filePrefix+r.Launch.GetId())
+	a := p.options.withDefaults(allocationOf(offer.GetSize(), r.Launch.GetMachines(), offer.GetMaxRuntimeMs()))
+	a = a.withDefaults(allocation{cpus: 1, nodes: 1})
+
+	// The last of a flag counts: the job's size goes after that of the launch, and before the user's flags.
+	args := r.WorkerArgs("-")
+	split := len(args) - len(p.settings.GetWorkerArgs())
+	line := strings.Join([]string{shell.Join(p.binary), shell.Join(args[:split]...), p.system.sizeFlags(a), shell.Join(args[split:]...)}, " ")
+	script = shell.WorkerScript(p.settings.GetSetup(), strings.TrimSpace(line), r.Token)
+	if a.nodes > 1 {
+		script = fmt.Sprintf("(umask 077; cat >%[1]s.sh) <<'END_OF_WORKER'\n%[2]sEND_OF_WORKER\nexec %[3]s /bin/bash %[1]s.sh\n", stem, script, p.system.spawnCommand())
+	}
+	if !p.options.hasOutput {
+		script = "exec >>" + stem + ".log 2>&1\n" + script
+	}
+	return p.system.submitCommand(p.namePrefix+r.Launch.GetId(), a), "#!/bin/bash\n" + script
+}
+
+func (p *pilotProvider) Describe(_ context.Context, r provider.Request) (string, error) {
+	r.Token = shell.HiddenToken
+	submit, script := p.buildJob(r)
+	return fmt.Sprintf("%s <<'END_OF_JOB'\n%sEND_OF_JOB\n", shell.Join(submit...), script), nil
+}
+
+// Try asks for the least that the options allow: a whole node may be more than the user's limits.
+func (p *pilotProvider) Try(ctx context.Context, r provider.Request) error {
+	r.Launch = &volleyv1.Launch{Id: r.Launch.GetId(), Offer: &volleyv1.Offer{MaxRuntimeMs: r.Launch.GetOffer().GetMaxRuntimeMs()}}
+	submit, _ := p.buildJob(r)
+	if err := p.system.trySubmit(ctx, submit); !hasPrinted(err, submitLimit) {
+		return asRefusal(provider.ErrSettings, err)
+	}
+	return nil
+}
+
+func (p *pilotProvider) Start(ctx context.Context, r provider.Request) (provider.Status, error) {
+	status := provider.Status{LaunchID: r.Launch.GetId()}
+	launches, err := p.findLaunches(ctx)
+	if known, ok := launches[status.LaunchID]; ok || err != nil {
+		return known, err
+	}
+	if err := os.MkdirAll(filepath.Dir(p.filePrefix), 0o700); err != nil {
+		return status, fmt.Errorf("%w: %w: set XDG_CACHE_HOME to a directory that the nodes share", provider.ErrSettings, err)
+	}
+	submit, script := p.buildJob(r)
+	out, err := runCommand(ctx, script, submit...)
+	if hasPrinted(err, submitLimit) || hasPrinted(err, sizeLimit) {
+		return status, asRefusal(provider.ErrNoCapacity, err)
+	} else if err != nil {
+		return status, asRefusal(provider.ErrSettings, err)
+	}
+	status.ProviderID = parseJobID(out)
+	return status, os.WriteFile(p.filePrefix+status.LaunchID+".id", []byte(status.ProviderID), 0o600)
+}
+
+// parseJobID skips what a site's filters print first, and Slurm's ";CLUSTER".
+func parseJobID(out string) string {
+	out = strings.TrimSpace(out)
+	id, _, _ := strings.Cut(out[strings.LastIndexAny(out, " \n")+1:], ";")
+	return id
+}
+
+// findLaunches returns those in the queue, and those that have ended and still have files.
+func (p *pilotProvider) findLaunches(ctx context.Context) (map[string]provider.Status, error) {
+	launches := map[string]provider.Status{}
+	// Files first: the job of each was submitted before the queue is read.
+	files, _ := fs.Glob(os.DirFS(filepath.Dir(p.filePrefix)), p.namePrefix+"*.id") // the pattern is valid
+	for _, name := range files {
+		id := strings.TrimSuffix(name[len(p.namePrefix):], ".id")
+		launches[id] = provider.Status{LaunchID: id, ProviderID: readLastLines(p.filePrefix + id + ".id"), Phase: provider.Ended, Reason: "the job has left the queue"}
+	}
+	jobs, err := p.system.listJobs(ctx)
+	for _, job := range jobs {
+		id, isOurs := strings.CutPrefix(job.LaunchID, p.namePrefix)
+		if isOurs && (job.Phase != provider.Ended || launches[id].Phase == provider.Ended) {
+			job.LaunchID = id
+			launches[id] = job
+		}
+	}
+	return launches, err
+}
+
+func (p *pilotProvider) List(ctx context.Context) (all []provider.Status, err error) {
+	launches, err := p.findLaunches(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for id, status := range launches {
+		if status.Phase == provider.Ended && !p.options.hasOutput {
+			status.Reason += ": " + cmp.Or(readLastLines(p.filePrefix+id+".log"), "it has written no log to "+filepath.Dir(p.filePrefix))
+		}
+		all = append(all, status)
+	}
+	return all, nil
+}
+
+// readLastLines returns nothing for a file that cannot be read.
+func readLastLines(path string) string {
+	file, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	_, _ = file.Seek(-4096, io.SeekEnd) // a shorter file is read from its start
+	tail, _ := io.ReadAll(file)
+	return shell.LastLines(string(tail))
+}
+
+func (p *pilotProvider) End(ctx context.Context, launchID string) error {
+	if err := p.system.cancelJob(ctx, p.namePrefix+launchID); err != nil {
+		return err
+	}
+	for _, extension := range []string{".sh", ".log", ".id"} {
+		os.Remove(p.filePrefix + launchID + extension)
+	}
+	return nil
+}
+
+func (p *pilotProvider) Close() error { return nil }

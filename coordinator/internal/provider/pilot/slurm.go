@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package pilot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+)
+
+type slurm struct {
+	args   []string
+	values sbatchValues
+	given  userOptions
+	// ignoresMemory is set when sinfo shows nodes without RealMemory, which refuse any --mem.
+	ignoresMemory atomic.Bool
+}
+
+func newSlurm(args []string) (batchSystem, userOptions, error) {
+	values, err := parseSbatchOptions(args)
+	s := &slurm{args: args, values: values, given: values.interpret()}
+	return s, s.given, err
+}
+
+// runOnCluster runs a command for the cluster that sbatch submits to.
+func (s *slurm) runOnCluster(ctx context.Context, args ...string) (string, error) {
+	if clusters := s.values["--clusters"]; clusters != "" {
+		args = append(args, "--clusters="+clusters)
+	}
+	return runCommand(ctx, "", args...)
+}
+
+// splitRows returns the lines that have so many fields between bars.
+func splitRows(out string, fields int) (rows [][]string) {
+	for line := range strings.Lines(out) {
+		if row := strings.SplitN(strings.TrimSpace(line), "|", fields); len(row) == fields {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+func (s *slurm) listNodeKinds(ctx context.Context) (kinds []nodeKind, err error) {
+	out, err := s.runOnCluster(ctx, "sinfo", "--noheader", "--all", "--exact", "--format=%P|%c|%B|%m|%G|%D|%l")
+	wanted, names := s.values["--partition"], []string{}
+	for _, row := range splitRows(out, 7) {
+		name, isDefault := strings.CutSuffix(row[0], "*")
+		names = append(names, name)
+		if wanted == "" && isDefault || slices.Contains(strings.Split(wanted, ","), name) {
+			a := allocation{
+				cpus: lowerLimit(leadingNumber(row[1]), leadingNumber(row[2])), memory: leadingNumber(row[3]),
+				gpus: countGPUs(row[4]), nodes: leadingNumber(row[5]), seconds: parseSlurmTime(row[6]),
+			}
+			if a.memory == 1 {
+				a.memory = 0
+				s.ignoresMemory.Store(true)
+			}
+			kinds = append(kinds, nodeKind{name, a})
+		}
+	}
+	if err == nil && len(kinds) == 0 {
+		err = fmt.Errorf("%w: Slurm has no partition %s: give `-- -p NAME` one of %s", provider.ErrSettings, cmp.Or(wanted, "by default"), strings.Join(slices.Compact(names), ", "))
+	}
+	return kinds, err
+}
+
+func (s *slurm) submitCommand(name string, a allocation) []string {
+	// The last of an option counts. A job that Slurm ran again would find its token revoked.
+	args := []string{"sbatch", "--parsable", "--job-name=" + name, "--no-requeue", "--output=" + os.DevNull}
+	askFor := func(format string, amount int64, isGiven bool) {
+		if amount > 0 && !isGiven {
+			args = append(args, fmt.Sprintf(format, amount))
+		}
+	}
+	askFor("--nodes=%d", a.nodes, s.given.nodes > 0)
+	askFor("--time=%d", divideUp(a.seconds, 60), s.values.hasAny("--time"))
+	askFor("--cpus-per-task=%d", a.cpus, s.given.cpus > 0 || s.values.hasAny("--cpus-per-gpu"))
+	askFor("--gres=gpu:%d", a.gpus, s.given.gpus > 0 || s.values.hasAny("--gres"))
+	askFor("--gpus-per-node=%d", a.gpus, s.given.gpus > 0 || !s.values.hasAny("--gres"))
+	hasMemory := s.values.hasAny("--mem", "--mem-per-cpu", "--mem-per-gpu") || s.ignoresMemory.Load()
+	askFor("--mem=%dM", a.memory, hasMemory || s.given.wholeNodes)
+	if s.given.wholeNodes && !hasMemory {
+		args = append(args, "--mem=0") // all of it
+	}
+	return append(args, s.args...)
+}
+
+func (s *slurm) trySubmit(ctx context.Context, submit []string) error {
+	_, err := runCommand(ctx, "#!/bin/sh\n", slices.Insert(submit, 1, "--test-only")...)
+	return err
+}
+
+func (s *slurm) listJobs(ctx context.Context) (jobs []provider.Status, err error) {
+	out, err := s.runOnCluster(ctx, "squeue", "--noheader", "--all", "--states=all", fmt.Sprint("--user=", os.Getuid()), "--format=%j|%i|%T|%S|%r")
+	for _, row := range splitRows(out, 5) {
+		job := provider.Status{LaunchID: row[0], ProviderID: row[1], Phase: provider.Started}
+		switch state := row[2]; state {
+		case "PENDING", "CONFIGURING", "REQUEUED", "REQUEUE_HOLD", "RESV_DEL_HOLD":
+			job.Phase, job.Reason = provider.Queued, strings.TrimPrefix(row[4], "None")
+			job.ExpectedAt, _ = time.ParseInLocation("2006-01-02T15:04:05", row[3], time.Local) // or N/A
+		case "COMPLETED", "CANCELLED", "FAILED", "TIMEOUT", "PREEMPTED", "NODE_FAIL", "BOOT_FAIL", "OUT_OF_MEMORY", "DEADLINE":
+			job.Phase, job.Reason = provider.Ended, state
+		}
+		jobs = append(jobs, job)
+	}
+	return jobs, err
+}
+
+func (s *slurm) cancelJob(ctx context.Context, name string) error {
+	_, err := s.runOnCluster(ctx, "scancel", "--quiet", fmt.Sprint("--user=", os.Getuid()), "--name="+name)
+	return err
+}
+
+func (*slurm) spawnCommand() string {
+	return `srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --export=ALL --kill-on-bad-exit --wait=0`
+}
+
+// sizeFlags leaves the memory to the worker, which reads it from Slurm's variables.
+func (*slurm) sizeFlags(a allocation) string {
+	return fmt.Sprintf(`--cpus "$SLURM_CPUS_ON_NODE" --memory= --gpus "${SLURM_GPUS_ON_NODE:-%d}"`, a.gpus)
+}
