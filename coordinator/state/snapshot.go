@@ -39,6 +39,7 @@ type Frozen struct {
 	access   *journalv1.SnapshotAccess // nil: nothing
 
 	definitions iter.Seq[*journalv1.SnapshotFrame]
+	launches    []*journalv1.PoolLaunches
 	schedules   []*volleyv1.ScheduleStatus
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
@@ -114,6 +115,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, p := range f.pools {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Pool{Pool: p}}); err != nil {
+			return err
+		}
+	}
+	for _, p := range f.launches {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_PoolLaunches{PoolLaunches: p}}); err != nil {
 			return err
 		}
 	}
@@ -220,6 +226,8 @@ func Read(r io.Reader) (*State, error) {
 			_, err = s.putQueue(&journalv1.QueuePut{Queue: m.Queue.GetQueue()})
 		case *journalv1.SnapshotFrame_Pool:
 			_, err = s.putPool(m.Pool)
+		case *journalv1.SnapshotFrame_PoolLaunches:
+			s.launches.restore(m.PoolLaunches)
 		case *journalv1.SnapshotFrame_Share:
 			_, err = s.changeShares(s.shares.putWeight(m.Share))
 		case *journalv1.SnapshotFrame_SharePolicy:

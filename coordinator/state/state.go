@@ -89,6 +89,7 @@ type State struct {
 	preemptions Preemptions
 	schedules   ScheduleTable
 	outboxes    OutboxTable
+	launches    LaunchTable
 }
 
 // New returns the state of an empty cluster.
@@ -114,6 +115,7 @@ func New() *State {
 	s.flows = flowJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.quotas.nodeSizes = nodeSizeCache{workers: &s.workers, queues: s.queues}
 	s.outboxes = OutboxTable{step: &s.step, jobs: &s.jobs, workers: &s.workers}
+	s.launches = newLaunchTable(&s.step, &s.pools, &s.nodes, &s.access)
 	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
 	return s
 }
@@ -228,7 +230,13 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		}
 		return s.lifecycle.rerun(op.Rerun)
 	case *journalv1.Entry_WorkerHello:
-		return s.nodes.hello(op.WorkerHello.GetHello())
+		return s.launches.hello(op.WorkerHello.GetHello())
+	case *journalv1.Entry_LaunchRequest:
+		return Result{}, s.launches.request(op.LaunchRequest)
+	case *journalv1.Entry_LaunchChange:
+		return Result{}, s.launches.change(op.LaunchChange)
+	case *journalv1.Entry_PoolPause:
+		return Result{}, s.launches.pause(op.PoolPause)
 	case *journalv1.Entry_WorkerReport:
 		return s.results.recordReport(op.WorkerReport)
 	case *journalv1.Entry_WorkerLost:
@@ -597,11 +605,13 @@ func (s *State) deleteQueue(op *journalv1.QueueDelete) (Result, error) {
 }
 
 func (s *State) putPool(m *volleyv1.Pool) (Result, error) {
+	earlier := s.pools.Get(m.GetName()).Settings().GetProvider()
 	changed, err := s.pools.put(m)
 	if err != nil {
 		return Result{}, err
 	}
 	if changed {
+		s.launches.poolChanged(m.GetName(), earlier)
 		s.workers.queuesChanged()
 	}
 	return Result{Existed: !changed}, nil
@@ -611,6 +621,7 @@ func (s *State) deletePool(name string) (Result, error) {
 	if err := s.pools.delete(name); err != nil {
 		return Result{}, err
 	}
+	s.launches.poolChanged(name, nil)
 	s.workers.queuesChanged()
 	return Result{}, nil
 }
@@ -632,6 +643,7 @@ func (s *State) Freeze() *Frozen {
 	}
 	f.outboxes = s.outboxes.snapshot()
 	f.preemptions = s.preemptions.snapshot()
+	f.launches = s.launches.snapshot()
 	f.schedules = s.schedules.All()
 	f.aws = s.aws.snapshot()
 	f.definitions = s.definitions.snapshot()
@@ -645,7 +657,7 @@ func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
-		s.definitions.check, s.schedules.check, s.points.check, s.flows.check,
+		s.definitions.check, s.schedules.check, s.points.check, s.flows.check, s.launches.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.pools.check(s.leases.byID) },
@@ -678,6 +690,12 @@ func (s *State) Definitions() *Definitions { return &s.definitions }
 
 // Schedules has the jobs that are submitted at given times.
 func (s *State) Schedules() *ScheduleTable { return &s.schedules }
+
+// Launches has what the providers of pools were asked for.
+func (s *State) Launches() *LaunchTable { return &s.launches }
+
+// Launch by id, which must not be written to; nil: there is none, or it has ended long ago.
+func (s *State) Launch(id string) *volleyv1.Launch { return s.launches.byID[id] }
 
 // Outboxes has the receivers of notifications.
 func (s *State) Outboxes() *OutboxTable { return &s.outboxes }

@@ -36,7 +36,7 @@ const (
 	LaunchState_LAUNCH_STATE_ENDED   LaunchState = 6
 	// The provider has started nothing.
 	LaunchState_LAUNCH_STATE_REFUSED LaunchState = 7
-	// It has ended before its workers joined.
+	// It has ended before its workers joined, or by itself just after.
 	LaunchState_LAUNCH_STATE_FAILED LaunchState = 8
 )
 
@@ -376,7 +376,9 @@ type Launch struct {
 	JoinedAt    int64 `protobuf:"varint,12,opt,name=joined_at,json=joinedAt,proto3" json:"joined_at,omitempty"`
 	EndedAt     int64 `protobuf:"varint,13,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// When the provider expects to start it. 0: unknown.
-	ExpectedAt    int64 `protobuf:"varint,14,opt,name=expected_at,json=expectedAt,proto3" json:"expected_at,omitempty"`
+	ExpectedAt int64 `protobuf:"varint,14,opt,name=expected_at,json=expectedAt,proto3" json:"expected_at,omitempty"`
+	// It is FAILED, or will be after ENDING.
+	Failed        bool `protobuf:"varint,270,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -509,6 +511,13 @@ func (x *Launch) GetExpectedAt() int64 {
 	return 0
 }
 
+func (x *Launch) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 var File_volley_v1_launch_proto protoreflect.FileDescriptor
 
 const file_volley_v1_launch_proto_rawDesc = "" +
@@ -542,7 +551,7 @@ const file_volley_v1_launch_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\v \x01(\x03B\x04\x80\xd3\x18\bR\fmaxRuntimeMs\x12%\n" +
 	"\vfixed_image\x18\f \x01(\bB\x04\x80\xd3\x18\bR\n" +
 	"fixedImage\x125\n" +
-	"\x13machines_per_launch\x18\xc0\x02 \x01(\rB\x04\x80\xd3\x18\bR\x11machinesPerLaunch\"\xf7\x03\n" +
+	"\x13machines_per_launch\x18\xc0\x02 \x01(\rB\x04\x80\xd3\x18\bR\x11machinesPerLaunch\"\x96\x04\n" +
 	"\x06Launch\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x02id\x12\x18\n" +
 	"\x04pool\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04pool\x12,\n" +
@@ -561,7 +570,8 @@ const file_volley_v1_launch_proto_rawDesc = "" +
 	"\tjoined_at\x18\f \x01(\x03B\x04\x80\xd3\x18\bR\bjoinedAt\x12\x1f\n" +
 	"\bended_at\x18\r \x01(\x03B\x04\x80\xd3\x18\bR\aendedAt\x12%\n" +
 	"\vexpected_at\x18\x0e \x01(\x03B\x04\x80\xd3\x18\bR\n" +
-	"expectedAt*\xf8\x01\n" +
+	"expectedAt\x12\x1d\n" +
+	"\x06failed\x18\x8e\x02 \x01(\bB\x04\x80\xd3\x18\bR\x06failed*\xf8\x01\n" +
 	"\vLaunchState\x12\x1c\n" +
 	"\x18LAUNCH_STATE_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16LAUNCH_STATE_REQUESTED\x10\x01\x12\x17\n" +

@@ -39,7 +39,8 @@ type Pool struct {
 	Tags       []*Tag   `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
 	// What else an AWS Batch client has set, to give it back unchanged.
 	AwsJson string `protobuf:"bytes,8,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
-	// Not set: its workers are started by hand.
+	// Not set: its workers are started by hand. Only admins see more than its kind,
+	// size, price and time. A change drains and ends the earlier machines.
 	Provider      *Provider `protobuf:"bytes,9,opt,name=provider,proto3" json:"provider,omitempty"`
 	Scaling       *Scaling  `protobuf:"bytes,10,opt,name=scaling,proto3" json:"scaling,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -305,7 +306,8 @@ type PutPoolRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Pool  *Pool                  `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
 	// The names of the settings to change, such as "disabled"; the others stay,
-	// whoever changes them meanwhile. Empty: all are replaced.
+	// whoever changes them meanwhile. Empty: all are replaced, but a pool keeps
+	// its provider and scaling if the request has none.
 	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	Mode          PutMode  `protobuf:"varint,3,opt,name=mode,proto3,enum=volley.v1.PutMode" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -133,6 +133,9 @@ type Entry struct {
 	//	*Entry_DefinitionDeregister
 	//	*Entry_PoolPut
 	//	*Entry_PoolDelete
+	//	*Entry_LaunchRequest
+	//	*Entry_LaunchChange
+	//	*Entry_PoolPause
 	//	*Entry_SchedulePut
 	//	*Entry_ScheduleChange
 	//	*Entry_TagsChange
@@ -596,6 +599,33 @@ func (x *Entry) GetPoolDelete() string {
 	return ""
 }
 
+func (x *Entry) GetLaunchRequest() *v1.Launch {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_LaunchRequest); ok {
+			return x.LaunchRequest
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetLaunchChange() *LaunchChange {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_LaunchChange); ok {
+			return x.LaunchChange
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetPoolPause() *PoolPause {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_PoolPause); ok {
+			return x.PoolPause
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetSchedulePut() *v1.ScheduleStatus {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_SchedulePut); ok {
@@ -865,6 +895,19 @@ type Entry_PoolDelete struct {
 	PoolDelete string `protobuf:"bytes,53,opt,name=pool_delete,json=poolDelete,proto3,oneof"`
 }
 
+type Entry_LaunchRequest struct {
+	// Id, pool, offer, machines and image only.
+	LaunchRequest *v1.Launch `protobuf:"bytes,270,opt,name=launch_request,json=launchRequest,proto3,oneof"`
+}
+
+type Entry_LaunchChange struct {
+	LaunchChange *LaunchChange `protobuf:"bytes,271,opt,name=launch_change,json=launchChange,proto3,oneof"`
+}
+
+type Entry_PoolPause struct {
+	PoolPause *PoolPause `protobuf:"bytes,272,opt,name=pool_pause,json=poolPause,proto3,oneof"`
+}
+
 type Entry_SchedulePut struct {
 	// Schedule, user and submitter only.
 	SchedulePut *v1.ScheduleStatus `protobuf:"bytes,210,opt,name=schedule_put,json=schedulePut,proto3,oneof"`
@@ -994,6 +1037,12 @@ func (*Entry_DefinitionDeregister) isEntry_Op() {}
 func (*Entry_PoolPut) isEntry_Op() {}
 
 func (*Entry_PoolDelete) isEntry_Op() {}
+
+func (*Entry_LaunchRequest) isEntry_Op() {}
+
+func (*Entry_LaunchChange) isEntry_Op() {}
+
+func (*Entry_PoolPause) isEntry_Op() {}
 
 func (*Entry_SchedulePut) isEntry_Op() {}
 
@@ -3594,6 +3643,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Preemptions
 	//	*SnapshotFrame_Definition
 	//	*SnapshotFrame_Pool
+	//	*SnapshotFrame_PoolLaunches
 	//	*SnapshotFrame_Schedule
 	//	*SnapshotFrame_JobTags
 	//	*SnapshotFrame_AwsSettings
@@ -3823,6 +3873,15 @@ func (x *SnapshotFrame) GetPool() *v1.Pool {
 	return nil
 }
 
+func (x *SnapshotFrame) GetPoolLaunches() *PoolLaunches {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_PoolLaunches); ok {
+			return x.PoolLaunches
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotFrame) GetSchedule() *v1.ScheduleStatus {
 	if x != nil {
 		if x, ok := x.Frame.(*SnapshotFrame_Schedule); ok {
@@ -3976,6 +4035,10 @@ type SnapshotFrame_Pool struct {
 	Pool *v1.Pool `protobuf:"bytes,52,opt,name=pool,proto3,oneof"`
 }
 
+type SnapshotFrame_PoolLaunches struct {
+	PoolLaunches *PoolLaunches `protobuf:"bytes,270,opt,name=pool_launches,json=poolLaunches,proto3,oneof"`
+}
+
 type SnapshotFrame_Schedule struct {
 	Schedule *v1.ScheduleStatus `protobuf:"bytes,210,opt,name=schedule,proto3,oneof"`
 }
@@ -4046,6 +4109,8 @@ func (*SnapshotFrame_Preemptions) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Definition) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Pool) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_PoolLaunches) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Schedule) isSnapshotFrame_Frame() {}
 
@@ -6235,10 +6300,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc5\x1b\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x9d\x1d\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6297,7 +6362,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x15definition_deregister\x183 \x01(\tB\x04\x80\xd3\x18\aH\x00R\x14definitionDeregister\x122\n" +
 	"\bpool_put\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\apoolPut\x12'\n" +
 	"\vpool_delete\x185 \x01(\tB\x04\x80\xd3\x18\aH\x00R\n" +
-	"poolDelete\x12E\n" +
+	"poolDelete\x12A\n" +
+	"\x0elaunch_request\x18\x8e\x02 \x01(\v2\x11.volley.v1.LaunchB\x04\x80\xd3\x18\bH\x00R\rlaunchRequest\x12M\n" +
+	"\rlaunch_change\x18\x8f\x02 \x01(\v2\x1f.volley.journal.v1.LaunchChangeB\x04\x80\xd3\x18\bH\x00R\flaunchChange\x12D\n" +
+	"\n" +
+	"pool_pause\x18\x90\x02 \x01(\v2\x1c.volley.journal.v1.PoolPauseB\x04\x80\xd3\x18\bH\x00R\tpoolPause\x12E\n" +
 	"\fschedule_put\x18\xd2\x01 \x01(\v2\x19.volley.v1.ScheduleStatusB\x04\x80\xd3\x18\bH\x00R\vschedulePut\x12S\n" +
 	"\x0fschedule_change\x18\xd3\x01 \x01(\v2!.volley.journal.v1.ScheduleChangeB\x04\x80\xd3\x18\bH\x00R\x0escheduleChange\x12E\n" +
 	"\vtags_change\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\n" +
@@ -6507,7 +6576,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xdc\f\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xab\r\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -6530,7 +6599,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"definition\x182 \x01(\v2\x15.volley.v1.DefinitionB\x04\x80\xd3\x18\aH\x00R\n" +
 	"definition\x12+\n" +
-	"\x04pool\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\x04pool\x12>\n" +
+	"\x04pool\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\x04pool\x12M\n" +
+	"\rpool_launches\x18\x8e\x02 \x01(\v2\x1f.volley.journal.v1.PoolLaunchesB\x04\x80\xd3\x18\bH\x00R\fpoolLaunches\x12>\n" +
 	"\bschedule\x18\xd2\x01 \x01(\v2\x19.volley.v1.ScheduleStatusB\x04\x80\xd3\x18\bH\x00R\bschedule\x12?\n" +
 	"\bjob_tags\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\ajobTags\x12A\n" +
 	"\faws_settings\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\vawsSettings\x122\n" +
@@ -6847,33 +6917,37 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*KeepRoom)(nil),              // 67: volley.journal.v1.KeepRoom
 	(*v1.Definition)(nil),         // 68: volley.v1.Definition
 	(*v1.Pool)(nil),               // 69: volley.v1.Pool
-	(*v1.ScheduleStatus)(nil),     // 70: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 71: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 72: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 73: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 74: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 75: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 76: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 77: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 78: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 79: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 80: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 81: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 82: volley.v1.Hello
-	(*v1.Report)(nil),             // 83: volley.v1.Report
-	(*v1.Machine)(nil),            // 84: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 85: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 86: volley.v1.Queue
-	(*v1.Limit)(nil),              // 87: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 88: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 89: volley.v1.LeaseUse
-	(*Outbox)(nil),                // 90: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 91: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 92: volley.journal.v1.SnapshotPreemptions
-	(*SnapshotAddedRecords)(nil),  // 93: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 94: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 95: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 96: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.Launch)(nil),             // 70: volley.v1.Launch
+	(*LaunchChange)(nil),          // 71: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 72: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 73: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 74: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 75: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 76: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 77: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 78: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 79: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 80: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 81: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 82: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 83: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 84: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 85: volley.v1.Hello
+	(*v1.Report)(nil),             // 86: volley.v1.Report
+	(*v1.Machine)(nil),            // 87: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 88: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 89: volley.v1.Queue
+	(*v1.Limit)(nil),              // 90: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 91: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),           // 92: volley.v1.LeaseUse
+	(*Outbox)(nil),                // 93: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 94: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 95: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 96: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 97: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 98: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 99: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 100: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6920,85 +6994,89 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	67,  // 41: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
 	68,  // 42: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
 	69,  // 43: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	70,  // 44: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	71,  // 45: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	72,  // 46: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	73,  // 47: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	74,  // 48: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	75,  // 49: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	75,  // 50: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	76,  // 51: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	77,  // 52: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 53: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 54: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	78,  // 55: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	79,  // 56: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	71,  // 57: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	80,  // 58: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	81,  // 59: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	78,  // 60: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	82,  // 61: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	83,  // 62: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	84,  // 63: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	85,  // 64: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 65: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	86,  // 66: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	87,  // 67: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 68: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 69: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	88,  // 70: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 71: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	89,  // 72: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 73: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 74: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 75: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 76: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 77: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 78: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 79: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 80: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 81: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	90,  // 82: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	91,  // 83: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	62,  // 84: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	63,  // 85: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	64,  // 86: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	65,  // 87: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 88: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	92,  // 89: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	68,  // 90: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	69,  // 91: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	70,  // 92: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	72,  // 93: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	73,  // 94: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	74,  // 95: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	75,  // 96: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	93,  // 97: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	82,  // 98: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 99: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 100: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	94,  // 101: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	86,  // 102: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	87,  // 103: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 104: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 105: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	77,  // 106: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 107: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 108: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	78,  // 109: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	51,  // 110: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 111: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 112: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	95,  // 113: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 114: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	96,  // 115: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	55,  // 116: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 117: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	118, // [118:118] is the sub-list for method output_type
-	118, // [118:118] is the sub-list for method input_type
-	118, // [118:118] is the sub-list for extension type_name
-	118, // [118:118] is the sub-list for extension extendee
-	0,   // [0:118] is the sub-list for field type_name
+	70,  // 44: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	71,  // 45: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	72,  // 46: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	73,  // 47: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	74,  // 48: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	75,  // 49: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	76,  // 50: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	77,  // 51: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	78,  // 52: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	78,  // 53: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	79,  // 54: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	80,  // 55: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 56: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 57: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	81,  // 58: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	82,  // 59: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	74,  // 60: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	83,  // 61: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	84,  // 62: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	81,  // 63: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	85,  // 64: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	86,  // 65: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	87,  // 66: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	88,  // 67: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 68: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	89,  // 69: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	90,  // 70: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 71: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 72: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	91,  // 73: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 74: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	92,  // 75: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 76: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 77: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 78: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	52,  // 79: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	54,  // 80: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	56,  // 81: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 82: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 83: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 84: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	93,  // 85: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	94,  // 86: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	62,  // 87: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	63,  // 88: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	64,  // 89: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	65,  // 90: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 91: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	95,  // 92: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	68,  // 93: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	69,  // 94: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	96,  // 95: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	73,  // 96: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	75,  // 97: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	76,  // 98: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	77,  // 99: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	78,  // 100: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	97,  // 101: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	85,  // 102: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 103: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 104: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	98,  // 105: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	89,  // 106: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	90,  // 107: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 108: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 109: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	80,  // 110: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 111: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	50,  // 112: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	81,  // 113: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	51,  // 114: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49,  // 115: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	48,  // 116: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	99,  // 117: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	53,  // 118: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	100, // 119: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	55,  // 120: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	55,  // 121: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	122, // [122:122] is the sub-list for method output_type
+	122, // [122:122] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7009,6 +7087,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_access_proto_init()
 	file_volley_journal_v1_flow_proto_init()
 	file_volley_journal_v1_grow_proto_init()
+	file_volley_journal_v1_launch_proto_init()
 	file_volley_journal_v1_metric_proto_init()
 	file_volley_journal_v1_notify_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
@@ -7059,6 +7138,9 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_DefinitionDeregister)(nil),
 		(*Entry_PoolPut)(nil),
 		(*Entry_PoolDelete)(nil),
+		(*Entry_LaunchRequest)(nil),
+		(*Entry_LaunchChange)(nil),
+		(*Entry_PoolPause)(nil),
 		(*Entry_SchedulePut)(nil),
 		(*Entry_ScheduleChange)(nil),
 		(*Entry_TagsChange)(nil),
@@ -7094,6 +7176,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Preemptions)(nil),
 		(*SnapshotFrame_Definition)(nil),
 		(*SnapshotFrame_Pool)(nil),
+		(*SnapshotFrame_PoolLaunches)(nil),
 		(*SnapshotFrame_Schedule)(nil),
 		(*SnapshotFrame_JobTags)(nil),
 		(*SnapshotFrame_AwsSettings)(nil),
