@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package provider
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestSetupScript(t *testing.T) {
+	t.Parallel()
+	for setup, want := range map[string]string{
+		"# only a comment":                        "PATH",
+		"cd /; cat; local_only=1":                 "PATH",
+		"eval 'export NEW=\"100% *\" SAME=other'": "NEW PATH SAME",
+		"true\r\n export SAME=1\r\n":              "PATH SAME",
+		"export LINES_OF='a b\nc d=e'":            "LINES_OF PATH",
+		"PATH=/nowhere":                           "PATH",
+	} {
+		for _, shell := range []string{"sh", "bash"} {
+			cmd := exec.CommandContext(t.Context(), shell, "-euc", SetupScript(setup)+`read -r token; echo "$token:$VOLLEY_TASK_ENV"`)
+			cmd.Env = []string{"PATH=/usr/bin:/bin", "SAME=1", "AWS_SECRET_ACCESS_KEY=[a]*\\\nb"}
+			cmd.Stdin = strings.NewReader("token\n")
+			out, err := cmd.CombinedOutput()
+			names, hasToken := strings.CutPrefix(string(out), "token:")
+			if got := slices.Compact(slices.Sorted(strings.FieldsSeq(names))); err != nil || !hasToken || strings.Join(got, " ") != want {
+				t.Errorf("%s, %q: %q, %v; want %s", shell, setup, out, err, want)
+			}
+		}
+	}
+}
