@@ -40,6 +40,8 @@ type JoinOptions struct {
 	Addr string
 	// Token as printed by `volley token create`.
 	Token string
+	// Launch is the id of the launch that the token is for, if a pool has made it.
+	Launch string
 	// Name to join under. Default: the name in the token.
 	Name string
 	// Roles that the caller accepts. A token for another role is refused and
@@ -86,7 +88,7 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &volleyv1.JoinRequest{TokenId: token.ID, TokenSecret: token.Secret, Csr: csr, Name: o.Name, Roles: o.Roles}
+	req := &volleyv1.JoinRequest{TokenId: token.ID, TokenSecret: token.Secret, Csr: csr, Name: o.Name, Roles: o.Roles, LaunchId: o.Launch}
 	r, err := joinAny(ctx, o.Addr, token.CA, req)
 	if err != nil {
 		switch Kind(err) {

@@ -119,6 +119,9 @@ func auditObject(m any) string {
 	case *volleyv1.RevokeTokenRequest:
 		return "token " + m.GetId()
 	case *volleyv1.JoinRequest:
+		if m.GetLaunchId() != "" {
+			return "launch " + truncate(m.GetLaunchId())
+		}
 		return "token " + m.GetTokenId()
 	case *volleyv1.JoinResponse:
 		return m.GetIdentity().GetRole() + "/" + m.GetIdentity().GetName() + " " + m.GetIdentity().GetSerial() +

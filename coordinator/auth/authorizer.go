@@ -327,14 +327,20 @@ func (a *Authorizer) checkWorkerHello(ctx context.Context, c Caller, m any) erro
 	if a.engine == nil {
 		return status.Error(codes.Internal, "the coordinator cannot look up its nodes")
 	}
-	var other string
+	var other, launch string
 	err := a.engine.View(ctx, func(st *state.State) {
 		if w := st.WorkerByNode(h.GetNodeId()); w != nil && w.Name() != c.Name {
 			other = w.Name()
 		}
+		if i := st.Access().Identity(state.IdentityName{Role: string(c.Role), Name: c.Name}); i != nil {
+			launch = i.LaunchID
+		}
 	})
 	if err != nil {
 		return toStatus(err)
+	}
+	if h.GetLaunchId() != launch {
+		return permissionDenied("the certificate of %s is for the launch %q, not %q", c.Name, launch, truncate(h.GetLaunchId()))
 	}
 	if other != "" {
 		return permissionDenied("the node id %s belongs to the node %q: a data directory belongs to one node", truncate(h.GetNodeId()), other)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto"
 	"crypto/sha256"
+	"crypto/subtle"
 	"crypto/x509"
 	"errors"
 	"log/slog"
@@ -385,6 +386,9 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	if len(req.GetTokenSecret()) > maxSecret || len(req.GetTokenId()) > maxSecret {
 		return nil, toStatus(state.ErrTokenUnknown)
 	}
+	if req.GetLaunchId() != "" {
+		return s.joinLaunch(ctx, ca, req)
+	}
 	secret := pki.HashSecret(req.GetTokenSecret())
 	_, _, err = s.findToken(ctx, req.GetTokenId(), secret, nil, "")
 	switch status.Code(err) {
@@ -448,6 +452,42 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "groups", id.Groups, "token", token.GetId(), "serial", id.Serial)
 	s.purgeExpired(ctx)
 	return r, nil
+}
+
+// joinLaunch is Join with the token of a launch.
+func (s *Service) joinLaunch(ctx context.Context, ca *pki.CA, req *volleyv1.JoinRequest) (*volleyv1.JoinResponse, error) {
+	id := pki.Identity{Cluster: ca.Cluster(), Role: pki.Worker, Name: req.GetName()}
+	if err := s.view(ctx, func(st *state.State) { id.Pool = st.Launch(req.GetLaunchId()).GetPool() }); err != nil {
+		return nil, err
+	}
+	token, err := ca.LaunchToken(truncate(req.GetLaunchId()), id.Pool)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if subtle.ConstantTimeCompare(token.Secret, req.GetTokenSecret()) != 1 {
+		return nil, unauthenticated("the token is not that of the launch %q, or the launch has ended", truncate(req.GetLaunchId()))
+	}
+	if err := id.Check(); err != nil {
+		return nil, invalidArgument("%v", err)
+	}
+	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, nil)
+	if err != nil {
+		return nil, err
+	}
+	op := &journalv1.IdentityIssue{
+		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, LaunchId: req.GetLaunchId(),
+		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+	}
+	e := &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: op}}}}
+	admit := func(st *state.State) error { return admitToLaunch(st, op) }
+	if err := s.engine.DoAll(ctx, []engine.Command{{Entry: e, Views: engine.Views{Before: admit}}})[0].Err; err != nil {
+		return nil, toStatus(err)
+	}
+	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "launch", req.GetLaunchId(), "serial", id.Serial)
+	s.purgeExpired(ctx)
+	return &volleyv1.JoinResponse{
+		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw}, Identity: identityProto(id), ClusterId: ca.Cluster(),
+	}, nil
 }
 
 // checkNameIsFree refuses a name that a user has chosen if it would make them the owner of

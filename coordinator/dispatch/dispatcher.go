@@ -197,6 +197,10 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			if s := d.sessions[e.Worker]; s != nil && s.hello.GetEpoch() == e.Epoch {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.AckedSeq, m.ReportEveryMs = max(m.AckedSeq, e.Seq), pace })
 			}
+		case state.DrainEffect:
+			if s := d.sessions[e.Worker]; s != nil {
+				s.queue(func(m *volleyv1.ConnectResponse) { m.Drained = new(e.Drained) })
+			}
 		case state.LostEffect:
 			d.multiNodeJobs.dropWorker(e.Worker)
 			if s := d.sessions[e.Worker]; s != nil {

@@ -133,3 +133,11 @@ type raisedOccurrence struct {
 func (s *applyContext) raise(o *journalv1.Occurrence, asks []*volleyv1.Notify) {
 	s.raised = append(s.raised, raisedOccurrence{o, asks})
 }
+
+// DrainEffect says that a node of a launch was drained or resumed.
+type DrainEffect struct {
+	Worker  uint32
+	Drained bool
+}
+
+func (DrainEffect) effect() {}

@@ -81,6 +81,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello) (Result, error) {
 	nl.workers.dirty.add(w.Num)
 	w.Session++
 	nl.step.emit(HelloEffect{Worker: w.Num, Hello: h, Session: w.Session})
+	nl.announceDrain(w)
 	for _, i := range failed {
 		nl.workers.autoCordon(w, i)
 		nl.stopDevice(w, i)
@@ -317,6 +318,7 @@ func (nl *nodeLifecycle) nodeDrain(op *journalv1.NodeDrain) (Result, error) {
 	// A stop cannot be taken back.
 	d.Stopping = d.Limit == 0 || w.stopping()
 	w.drain = d
+	nl.announceDrain(w)
 	if !w.isAway() {
 		nl.workers.setStatus(w, NodeDraining)
 	}
@@ -325,6 +327,13 @@ func (nl *nodeLifecycle) nodeDrain(op *journalv1.NodeDrain) (Result, error) {
 	}
 	nl.lifecycle.updateMultiNodeJobsOn(w)
 	return Result{Worker: w.Num}, nil
+}
+
+// announceDrain tells a launched worker whether to leave after its tasks.
+func (nl *nodeLifecycle) announceDrain(w *Worker) {
+	if w.Hello.GetLaunchId() != "" {
+		nl.step.emit(DrainEffect{Worker: w.Num, Drained: w.drain != nil})
+	}
 }
 
 // passDrain records how much of a drain's limit has passed.
@@ -373,6 +382,7 @@ func (nl *nodeLifecycle) nodeResume(op *journalv1.NodeResume) (Result, error) {
 		return Result{Worker: w.Num, Existed: true}, nil
 	}
 	w.drain = nil
+	nl.announceDrain(w)
 	if !w.isAway() {
 		nl.workers.setStatus(w, w.connectedStatus())
 		nl.workers.dirty.add(w.Num)
