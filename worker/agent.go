@@ -76,6 +76,7 @@ type Agent struct {
 	detachOnce sync.Once
 	closeOnce  sync.Once
 	closeErr   error
+	exitReason string
 }
 
 // New prepares a worker: it locks the data directory, kills what the tasks of a crashed agent left running
@@ -143,7 +144,7 @@ func New(cfg Config) (_ *Agent, err error) {
 
 // openDevices finds the node's GPUs.
 func (a *Agent) openDevices() (err error) {
-	cfg := devices.Config{Source: gpu.None{}, Limit: int(a.cfg.Capacity.GetGpu()), LookupEnv: os.LookupEnv, Wake: a.link.wakeWriter, Logger: a.log}
+	cfg := devices.Config{Source: gpu.None{}, Limit: int(a.cfg.Capacity.GetGpu()), LookupEnv: os.LookupEnv, Launched: a.cfg.Launch != "", Wake: a.link.wakeWriter, Logger: a.log}
 	if a.cfg.Devices != nil {
 		if cfg.Source, err = a.cfg.Devices(a.dir.nodeID, a.log); err != nil {
 			return fmt.Errorf("worker: %w", err)
@@ -228,7 +229,7 @@ func (a *Agent) openProcesses() error {
 		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
 		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots,
 		ArchiveOutput: c.OutputStore != "" || c.UseCoordinatorStore, ArchiveEvery: c.storeOutputEvery,
-		Devices: a.devs, Logger: a.log,
+		Devices: a.devs, Logger: a.log, SharesSignals: c.Launch != "",
 		Agent: executor.Agent{
 			HasBacklog:        a.sched.hasBacklog,
 			JobID:             a.sched.jobID,
@@ -287,7 +288,8 @@ func (a *Agent) Coordinators() []string {
 	return a.gossip.Coordinators()
 }
 
-// Run works until ctx ends or Config.Notices.End is reached. It then hands back the tasks that have not
+// Run works until ctx ends, or Config.Notices.End, Launch, IdleExit or LostExit ends it.
+// It then hands back the tasks that have not
 // started, stops the others (SIGTERM, the job's grace period, SIGKILL) and reports them as preempted, says
 // bye and returns nil. While the coordinator is unreachable, it continues with the leases that it holds
 // and keeps reconnecting. It returns an error if the coordinator refuses the worker, since retrying would
@@ -322,12 +324,20 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("worker started", "name", a.cfg.Name, "epoch", a.dir.epoch,
 		"cpu_milli", a.sched.total.cpu, "memory_bytes", a.sched.total.memory, "gpu", a.sched.total.gpu/devices.Whole,
 		"platform", runtime.GOOS+"/"+runtime.GOARCH)
+	unneeded := make(chan exitCause, 1)
+	if a.cfg.Launch != "" || a.cfg.IdleExit > 0 || a.cfg.LostExit > 0 {
+		wg.Go(func() { unneeded <- awaitExitCause(inner, &a.cfg, a.readActivity) })
+	}
 	var err error
 	select {
+	case cause := <-unneeded:
+		a.exitReason, err = cause.reason, cause.err
+		a.shutdown(true)
 	case <-ctx.Done():
 		a.shutdown(true)
 	case <-a.machine.timeOver:
 		a.log.Info("time limit reached; shutting down")
+		a.exitReason = "its time limit is reached"
 		a.shutdown(true)
 	case <-a.detach:
 		a.detachTasks()
@@ -342,6 +352,18 @@ func (a *Agent) Run(ctx context.Context) error {
 	cancel()
 	wg.Wait()
 	return errors.Join(err, a.Close())
+}
+
+// ExitReason says why Run has returned nil by itself. It is empty if the caller has ended it.
+func (a *Agent) ExitReason() string { return a.exitReason }
+
+func (a *Agent) readActivity() activity {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return activity{
+		connected: a.link.session != nil, drained: a.link.drained, acknowledged: a.core.Acknowledged(),
+		busy: a.sched.busy > 0 || a.core.Unstarted() > 0 || a.core.Pending() > 0,
+	}
 }
 
 // shutdown hands back the tasks that have not started, stops the others and waits for them. With deliver,

@@ -21,8 +21,10 @@ func detectCapacity(c *volleyv1.Resources) resources {
 		// NumCPU respects the affinity mask; a container's quota is in its cgroup. GOMAXPROCS would be
 		// wrong: it is never below 2, and the user may set it.
 		r.cpu = int64(runtime.NumCPU()) * 1000
-		if q := systemLimits.cpuMilli(); q > 0 {
-			r.cpu = min(r.cpu, max(q, 1))
+		for _, q := range []int64{systemLimits.cpuMilli(), allocatedCPUs(os.Getenv) * 1000} {
+			if q > 0 {
+				r.cpu = min(r.cpu, q)
+			}
 		}
 	}
 	if r.memory == 0 {
@@ -34,6 +36,20 @@ func detectCapacity(c *volleyv1.Resources) resources {
 		}
 	}
 	return r
+}
+
+// allocatedCPUs returns the CPUs that Slurm, PBS Pro or Torque has given to this process's job on this node,
+// which they need not enforce; 0: no job.
+func allocatedCPUs(getenv func(string) string) int64 {
+	var text string
+	switch {
+	case getenv("SLURM_JOB_ID") != "":
+		text = getenv("SLURM_CPUS_ON_NODE")
+	case getenv("PBS_JOBID") != "":
+		text = cmp.Or(getenv("NCPUS"), getenv("PBS_NUM_PPN"))
+	}
+	n, _ := strconv.ParseUint(text, 10, 32) // 0 if it is no number
+	return int64(n)
 }
 
 // slurmMemory returns the bytes that Slurm has given to this process's job on this node; 0: no job, or all

@@ -78,3 +78,17 @@ func TestSlurmMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestAllocatedCPUs(t *testing.T) {
+	t.Parallel()
+	for want, env := range []map[string]string{
+		{"NCPUS": "8", "SLURM_CPUS_ON_NODE": "8"},
+		{"SLURM_JOB_ID": "7", "SLURM_CPUS_ON_NODE": "1", "NCPUS": "8"},
+		{"PBS_JOBID": "7.head", "NCPUS": "2"},
+		{"PBS_JOBID": "7.head", "PBS_NUM_PPN": "3"},
+	} {
+		if got := allocatedCPUs(func(name string) string { return env[name] }); got != int64(want) {
+			t.Errorf("%v: %d CPUs, want %d", env, got, want)
+		}
+	}
+}

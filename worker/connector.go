@@ -245,6 +245,7 @@ func (c *connector) hello() *volleyv1.Hello {
 		Labels:   c.cfg.Labels,
 		Pool:     c.cfg.Pool,
 		Zone:     c.cfg.Zone,
+		LaunchId: c.cfg.Launch,
 
 		GossipAddr: c.gossip.addr(),
 		PeerAddr:   c.peers.Addr(),
@@ -275,6 +276,9 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	}
 	for _, g := range m.GetGangStarts() {
 		c.sched.multiNode.handleStart(g)
+	}
+	if m.Drained != nil {
+		c.link.drained = m.GetDrained()
 	}
 	if p := m.GetPreemption(); p != nil {
 		c.machine.notePreemption(time.Duration(p.GetInMs()) * time.Millisecond)

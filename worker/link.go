@@ -20,6 +20,7 @@ type link struct {
 	session *session // nil while there is no connection
 	cluster string   // id of the cluster; empty until the first session
 	drain   bool     // this process wants no more work
+	drained bool     // the coordinator has drained the node of this launched worker
 	saidBye bool     // the coordinator was told that the worker leaves
 }
 

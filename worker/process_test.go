@@ -124,6 +124,8 @@ func choice(name string, values ...string) *volleyv1.Param {
 func TestTaskSeesItsEnvironment(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret of the node")
 	t.Setenv("VOLLEY_TOKEN", "token of the worker")
+	t.Setenv("VOLLEY_TASK_ENV", " CONDA_PREFIX NOT_SET")
+	t.Setenv("CONDA_PREFIX", "/opt/conda")
 	x := newSite(t, 1)
 	rows := x.run(&volleyv1.JobSpec{
 		Name: "envy", Queue: "q", Run: "env; echo arg={word} {index} {attempt} {job} {size}; pwd", SubmitDir: "/submitted/here",
@@ -141,7 +143,7 @@ func TestTaskSeesItsEnvironment(t *testing.T) {
 	}
 	dir := filepath.Join(x.dir, "work", "j1", "1.1")
 	for _, want := range []string{
-		"VOLLEY_JOB_ID=j1", "VOLLEY_JOB_NAME=envy", "VOLLEY_INDEX=1", "VOLLEY_SIZE=2", "VOLLEY_ATTEMPT=1", "VOLLEY_LEASE=1",
+		"CONDA_PREFIX=/opt/conda", "VOLLEY_JOB_ID=j1", "VOLLEY_JOB_NAME=envy", "VOLLEY_INDEX=1", "VOLLEY_SIZE=2", "VOLLEY_ATTEMPT=1", "VOLLEY_LEASE=1",
 		`VOLLEY_PARAMS={"word":"b","k":"x"}`, "VOLLEY_PARAM_WORD=b", "VOLLEY_PARAM_K=x", "VOLLEY_SUBMIT_DIR=/submitted/here",
 		"VOLLEY_WORKDIR=" + dir, "VOLLEY_NODE=node", "VOLLEY_WORKER=" + x.r.agent.NodeID() + "/" + strconv.FormatUint(x.r.agent.dir.epoch, 10), "GREETING=hi b", "LANG=C.UTF-8",
 		"AWS_BATCH_JOB_ID=j1:1", "AWS_BATCH_JOB_ARRAY_INDEX=1", "AWS_BATCH_JOB_ARRAY_SIZE=2", "AWS_BATCH_JOB_ATTEMPT=1",

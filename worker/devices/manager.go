@@ -34,6 +34,8 @@ type Config struct {
 	// LookupEnv reads the worker's environment. In a Slurm job the devices of that job come first, and no
 	// others are offered. Default: it is empty.
 	LookupEnv func(name string) (value string, ok bool)
+	// Launched: a pool has started the worker, so CUDA_VISIBLE_DEVICES counts outside of Slurm too.
+	Launched bool
 	// Wake is called when TakeNews may have something. It must not block.
 	Wake   func()
 	Logger *slog.Logger
@@ -74,7 +76,7 @@ func New(cfg Config) *Manager {
 	}
 	source, count := cfg.Source, len(m.all)
 	if cfg.LookupEnv != nil {
-		if own, limited := slurmDevices(m.all, cfg.LookupEnv, cfg.Logger); limited {
+		if own, limited := slurmDevices(m.all, cfg.LookupEnv, cfg.Launched, cfg.Logger); limited {
 			source, count = gpu.MoveToFront(source, own), len(own)
 			m.all = source.Devices()
 		}

@@ -12,15 +12,16 @@ import (
 )
 
 // slurmDevices returns the positions of the devices that Slurm has given to the job in which this process
-// runs. limited is false outside of a job, and if Slurm does not say.
+// runs. limited is false outside of a job, and if Slurm does not say. For a launched worker, PBS or the
+// setup of its pool may say it in the same way.
 //
 // Slurm names them in CUDA_VISIBLE_DEVICES, by NVML's numbers or by UUID. Only with ConstrainDevices does it
 // hide the others, and then the numbers count from 0 (Slurm 23.02, gres.html, "GPU Management").
-func slurmDevices(all []gpu.Device, lookupEnv func(string) (string, bool), log *slog.Logger) (positions []int, limited bool) {
-	if job, _ := lookupEnv("SLURM_JOB_ID"); job == "" {
+func slurmDevices(all []gpu.Device, lookupEnv func(string) (string, bool), launched bool, log *slog.Logger) (positions []int, limited bool) {
+	value, ok := lookupEnv(CUDAVariable)
+	if job, _ := lookupEnv("SLURM_JOB_ID"); job == "" && (!launched || !ok) {
 		return nil, false
 	}
-	value, ok := lookupEnv(CUDAVariable)
 	if !ok {
 		// So it is also on clusters that do not count GPUs, and CUDA would use all.
 		log.Warn("this Slurm job has no CUDA_VISIBLE_DEVICES, so all GPUs are offered: if they are not the job's, ask Slurm for some or give --gpus 0", "devices", len(all))
@@ -47,10 +48,10 @@ func slurmDevices(all []gpu.Device, lookupEnv func(string) (string, bool), log *
 	}
 	for _, item := range items {
 		if !slices.ContainsFunc(all, func(d gpu.Device) bool { return namesDevice(item, d) }) {
-			log.Warn("an item of this Slurm job's CUDA_VISIBLE_DEVICES names no GPU of the node", "item", item)
+			log.Warn("an item of CUDA_VISIBLE_DEVICES names no GPU of the node", "item", item)
 		}
 	}
-	log.Info("only the GPUs of this Slurm job are offered", "value", value, "offered", len(positions), "devices", len(all))
+	log.Info("only the GPUs in CUDA_VISIBLE_DEVICES are offered", "value", value, "offered", len(positions), "devices", len(all))
 	return positions, true
 }
 

@@ -15,12 +15,14 @@ func TestSlurmJobOffersItsOwnGPUs(t *testing.T) {
 	t.Parallel()
 	const unset = "unset"
 	for name, c := range map[string]struct {
-		job, visible   string
-		seen, limit    int
-		offered, first string // first: the number that a task on the first offered device gets
-		warns          bool
+		job, visible    string
+		seen, limit     int
+		offered, first  string // first: the number that a task on the first offered device gets
+		warns, launched bool
 	}{
 		"outside of Slurm": {visible: "2,3", seen: 4, offered: "0123", first: "0"},
+		"launched":         {launched: true, visible: "2,3", seen: 4, offered: "23", first: "2"},
+		"launched, unset":  {launched: true, visible: unset, seen: 2, offered: "01", first: "0"},
 		"numbers":          {job: "7", visible: "2,3", seen: 4, offered: "23", first: "2"},
 		"with --gpus":      {job: "7", visible: "3,1", seen: 4, limit: 1, offered: "1", first: "1"},
 		"UUIDs":            {job: "7", visible: "GPU-3x,GPU-1", seen: 4, offered: "13", first: "1"},
@@ -42,7 +44,7 @@ func TestSlurmJobOffersItsOwnGPUs(t *testing.T) {
 				own[CUDAVariable] = c.visible
 			}
 			var log strings.Builder
-			m := New(Config{Source: fixedSource{list: list}, Limit: c.limit, LookupEnv: own.Lookup, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			m := New(Config{Source: fixedSource{list: list}, Limit: c.limit, Launched: c.launched, LookupEnv: own.Lookup, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			offered := ""
 			for _, d := range m.Describe() {
 				offered += strings.Trim(d.GetUuid(), "GPU-x")

@@ -60,19 +60,21 @@ type Config struct {
 	SocketDir        string
 	RemoteShell      string
 	UseBaseEnvOfJobs bool
-	MaxOutputBytes   int64
-	MinFreeBytes     int64
-	Retention        time.Duration
-	Unneeded         func(jobs []uint64) []uint64
-	Supervisor       []string
-	Apart            func(job uint64) bool
-	Orphan           time.Duration
-	Sandbox          *sandbox.Options
-	Store            objstore.Store
-	StoreLag         time.Duration
-	BlockCache       int64
-	ImageBytes       int64
-	MountRoots       []string
+	// SharesSignals: whoever ends the worker may send SIGTERM to its tasks as well, and first.
+	SharesSignals  bool
+	MaxOutputBytes int64
+	MinFreeBytes   int64
+	Retention      time.Duration
+	Unneeded       func(jobs []uint64) []uint64
+	Supervisor     []string
+	Apart          func(job uint64) bool
+	Orphan         time.Duration
+	Sandbox        *sandbox.Options
+	Store          objstore.Store
+	StoreLag       time.Duration
+	BlockCache     int64
+	ImageBytes     int64
+	MountRoots     []string
 
 	// ArchiveOutput copies the output of tasks to Store, once in ArchiveEvery (0: the default of package logs).
 	ArchiveOutput bool

@@ -44,10 +44,11 @@ const (
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // BaseEnv returns, as NAME=VALUE, the only variables of this process that a task gets without
-// asking for them: credentials must not leak into tasks. PATH is always among them.
+// asking for them: credentials must not leak into tasks. PATH is always among them. VOLLEY_TASK_ENV names
+// more, separated by spaces: those that the setup of a pool has exported.
 func BaseEnv() []string {
 	env := []string{"PATH=" + cmp.Or(os.Getenv("PATH"), defaultPath)}
-	for _, name := range []string{"HOME", "LANG", "LC_ALL", "TZ", "USER", "LOGNAME", "TMPDIR"} {
+	for name := range strings.FieldsSeq("HOME LANG LC_ALL TZ USER LOGNAME TMPDIR " + os.Getenv("VOLLEY_TASK_ENV")) {
 		if value, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+value)
 		}

@@ -753,9 +753,28 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	r.Seq, r.Lost, c.stragglers = exit.seq, exit.lost, exit.Stragglers || t.MultiNode != nil && s.p.sandbox != nil
 	s.closeOutput(c, r, false) // an escaped process holds only a pipe that nobody reads
 	r.setExit(&exit.Result)
+	s.awaitSharedSignal(t, r)
 	s.p.explainFailure(t, c.outputRef(), r)
 	endDevices(s.p.cfg.Devices, t, c.index, r)
 	t.blameCutShells(r)
+}
+
+// awaitSharedSignal holds back a failure that may come from the end of the machine: Slurm, PBS and a shutdown
+// send SIGTERM to all processes, in any order. If the worker stops the task meanwhile, it has not failed. A program
+// may catch the signal and exit with any code, so all failures wait, but the others only a tenth of their run time.
+func (s *Slot) awaitSharedSignal(t *Task, r *Result) {
+	if !s.p.cfg.SharesSignals || r.Outcome != volleyv1.Outcome_OUTCOME_FAILED {
+		return
+	}
+	const exitBySIGTERM = 128 + 15
+	wait := 2 * time.Second
+	if r.ExitCode != exitBySIGTERM {
+		wait = min(wait, r.Duration/10)
+	}
+	select {
+	case <-t.Stopped():
+	case <-time.After(wait):
+	}
 }
 
 // setHost sets what runs programs beside the task, if the task allows that; nil: its process has ended.

@@ -459,6 +459,7 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	w.session.Halt()
 	end := &processEnd{probed: !probedAt.IsZero()}
 	end.setExit(&w.exit.Result)
+	s.awaitSharedSignal(t, &end.Result)
 	end.addCause(s.unreachableProgramRemark(&w.exec, &end.Result)) // while its directory is there
 	s.cleanUpWarm(w, &x.report)
 	end.status = w.session.Status()
