@@ -30,6 +30,9 @@ type signalHandler struct {
 	stderr io.Writer
 	// restart handles SIGHUP in a worker. If it is nil, SIGHUP is an interrupt.
 	restart atomic.Pointer[restarter]
+	// launched: a pool has started this worker. Nothing restarts it, and a repeated SIGTERM, as from both a batch
+	// system and its script, does not cut its clean-up short.
+	launched atomic.Bool
 	// working is the embedded instance that runs tasks in this process, or nil.
 	working atomic.Pointer[localWorker]
 	// remote is the id of the job that run has submitted to a remote coordinator, until the job is
@@ -59,7 +62,8 @@ func (h *signalHandler) interruptible(parent context.Context) (context.Context, 
 		cancel(errInterrupted)
 		first := time.Now()
 		for s := range signals {
-			if s != syscall.SIGHUP && time.Since(first) > signalDebounce {
+			insists := s == os.Interrupt || s == syscall.SIGTERM && !h.launched.Load()
+			if insists && time.Since(first) > signalDebounce {
 				break
 			}
 		}
@@ -120,7 +124,7 @@ func (h *signalHandler) enableRestartOnHangup() *restarter {
 // handleHangup reports whether a SIGHUP was taken as a restart.
 func (h *signalHandler) handleHangup() bool {
 	r := h.restart.Load()
-	if r == nil || hasTerminal() {
+	if r == nil || h.launched.Load() || hasTerminal() {
 		return false
 	}
 	r.mu.Lock()

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,9 @@ type workerOptions struct {
 	imageSpace  string
 	mountRoots  []string
 	notices     spot.Config
+	tokenFile   string
+	idleExit    duration
+	lostExit    duration
 	maxRuntime  duration
 	machine     worker.Machine
 	labels      []string
@@ -74,6 +78,10 @@ or restarts itself at SIGHUP, as for an upgrade, and the next worker in the same
 directory adopts them. If none starts within --orphan, they are stopped. A worker with
 a terminal exits at SIGHUP instead. Multi-node jobs that run mpirun or volley rsh
 through this worker restart, without using up an attempt. So do warm programs.
+
+A pool starts its workers with --launch. Such a worker adds a suffix to its name, makes
+its own directory below --data (default: $TMPDIR or /var/tmp), and removes it at the
+end. It exits when it is drained and at SIGHUP. --gossip and --http are off by default.
 ` + sandboxHelp,
 		Example: `  volley worker --coordinator 127.0.0.1:7480 --cpus 8 --label disk=fast
   volley worker --join 10.0.0.1:7480,10.0.0.2:7480 --token volley1.… --data /var/lib/volley-worker`,
@@ -84,8 +92,12 @@ through this worker restart, without using up an attempt. So do warm programs.
 	f.StringVar(&o.data, "data", "", "`directory` for output and work directories (default: a free one in your home directory)")
 	f.StringVar(&o.join, "join", "", "`addresses` of coordinators of a cluster, separated by commas; needs --data")
 	f.StringVar(&o.token, "token", "", "join `token`, for the first start with --join")
+	f.StringVar(&o.tokenFile, "token-file", "", "`path` of a file whose first line is the join token, or - for standard input; unlike --token, it is in no list of processes")
+	f.StringVar(&o.launch.id, "launch", "", "`id` of the launch that the token is for; set by the pool that starts this worker")
+	f.Var(&o.idleExit, "idle-exit", "exit after this time without tasks, as in 10m (default: never)")
+	f.Var(&o.lostExit, "lost-exit", "stop all tasks and exit after this time without a coordinator, also before joining (default: never; 5m with --launch)")
 	f.StringVar(&o.name, "name", "", "`name` of the node (default: the host name)")
-	f.Float64Var(&o.cpus, "cpus", 0, "CPUs to offer (default: all)")
+	f.Float64Var(&o.cpus, "cpus", 0, "CPUs to offer (default: all, or those of its Slurm or PBS job)")
 	f.StringVar(&o.memory, "memory", "", "memory to offer, as in 16GiB (default: all, or that of its Slurm job)")
 	f.Int64Var(&o.gpus, "gpus", -1, "number of GPUs to offer, 0 for none; where none can be detected, this many are offered without measurements (default: all that are detected, or those of its Slurm job)")
 	f.Lookup("gpus").DefValue = "0" // or --help prints "(default -1)" as well
@@ -115,6 +127,16 @@ through this worker restart, without using up an attempt. So do warm programs.
 }
 
 func runWorker(ctx context.Context, a *app, o workerOptions) error {
+	if err := readTokenFile(&o, a.in); err != nil {
+		return err
+	}
+	if o.launch.id != "" {
+		removeData, err := prepareLaunch(ctx, a, &o)
+		if err != nil {
+			return err
+		}
+		defer removeData()
+	}
 	addr := a.addr()
 	if addr == "" {
 		addr = defaultListen
@@ -141,6 +163,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	restart := a.signals.enableRestartOnHangup()
 	if o.notices.End, err = workerEnd(a.getenv, time.Duration(o.maxRuntime), time.Now(), a.serverLogger()); err != nil {
 		return err
+	}
+	if o.launch.id != "" && o.maxRuntime > 0 {
+		o.notices.End = allocationEnd(a.getenv, o.notices.End, time.Duration(o.maxRuntime))
 	}
 	c.Notices = &o.notices
 	if c.Store, err = openWorkerStore(ctx, a, o.store); err != nil {
@@ -169,6 +194,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		}
 		if c.Gossip, err = joined.gossip(ctx, o.gossip); err != nil {
 			return err
+		}
+		if o.launch.id != "" && o.peer == "" {
+			o.peer = launchedPeerHost(ctx, client.Addrs(addr), a.getenv)
 		}
 		if c.Peer, err = joined.peer(ctx, o.peer, identity); err != nil {
 			return err
@@ -204,7 +232,8 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		// A coordinator saves its credential before it listens, so wait for the listener first.
 		// Otherwise the call could go out without a credential and be refused for good.
 		d := net.Dialer{Timeout: dialTimeout}
-		probe, err := d.DialContext(ctx, "tcp", addr)
+		network, target := splitNetwork(addr)
+		probe, err := d.DialContext(ctx, network, target)
 		if err != nil {
 			return nil, err
 		}
@@ -249,7 +278,10 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	notifyServiceManager(c.Logger, systemd.Ready)
 	defer context.AfterFunc(ctx, func() { notifyServiceManager(c.Logger, systemd.Stopping) })()
 	if err := agent.Run(ctx); err != nil {
-		return workerError(addr, err)
+		return workerError(addr, identity != "", err)
+	}
+	if reason := agent.ExitReason(); reason != "" || o.launch.id != "" {
+		c.Logger.Info("worker has ended", "reason", cmp.Or(reason, "it got a signal"))
 	}
 	return restart.exec(ctx, c.Logger)
 }
@@ -259,8 +291,11 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 const dialTimeout = 1500 * time.Millisecond
 
 // workerError turns the error that ended a worker into a message for users.
-func workerError(addr string, err error) error {
+func workerError(addr string, hasCertificate bool, err error) error {
 	e := &client.Error{Kind: client.Refused, Op: "worker", Msg: err.Error(), Err: err}
+	if errors.Is(err, worker.ErrCoordinatorLost) {
+		e.Kind, e.Msg = client.Unreachable, fmt.Sprintf("%v (--lost-exit); tried %s", err, addr)
+	}
 	var s interface{ GRPCStatus() *status.Status }
 	if !errors.As(err, &s) {
 		return e
@@ -268,7 +303,9 @@ func workerError(addr string, err error) error {
 	e.Msg = fmt.Sprintf("the coordinator at %s refuses this worker: %s", addr, s.GRPCStatus().Message())
 	if s.GRPCStatus().Code() == codes.Unauthenticated {
 		e.Kind = client.Unauthenticated
-		e.Msg += " (only the user who started the coordinator may start its workers)"
+		if !hasCertificate {
+			e.Msg += " (only the user who started the coordinator may start its workers)"
+		}
 	}
 	return e
 }
@@ -296,6 +333,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	}
 	c := &worker.Config{
 		DataDir: o.data, Name: o.name, Orphan: o.orphan, Capacity: &volleyv1.Resources{Gpu: max(o.gpus, 0)}, Pool: o.pool, Zone: o.zone,
+		Launch: o.launch.id, IdleExit: time.Duration(o.idleExit), LostExit: time.Duration(o.lostExit),
 	}
 	if o.gpus != 0 {
 		var err error

@@ -53,3 +53,15 @@ func workerEnd(getenv func(string) string, limit time.Duration, now time.Time, l
 	end := now.Add(limit)
 	return end, os.Setenv(endEnv, fmt.Sprint(os.Getpid(), end.Unix()))
 }
+
+// allocationEnd moves the deadline of a launched worker forward by the time that its allocation has run without it.
+func allocationEnd(getenv func(string) string, end time.Time, limit time.Duration) time.Time {
+	// The script of a pool sets VOLLEY_STARTED_AT before the setup.
+	for name, left := range map[string]time.Duration{"VOLLEY_STARTED_AT": limit, slurmEnd: 0} {
+		seconds, err := strconv.ParseInt(getenv(name), 10, 64)
+		if at := time.Unix(seconds, 0).Add(left); err == nil && at.Before(end) {
+			end = at
+		}
+	}
+	return end
+}

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -90,7 +91,14 @@ func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string, dirM
 	if err := os.MkdirAll(o.data, dirMode); err != nil {
 		return fmt.Errorf("worker directory: %w", err)
 	}
-	joined, err := client.Join(ctx, client.JoinOptions{Addr: o.join, Token: o.token, Name: name, Roles: []string{string(pki.Worker)}, Dir: dir})
+	request := client.JoinOptions{Addr: o.join, Token: o.token, Launch: o.launch.id, Name: name, Roles: []string{string(pki.Worker)}, Dir: dir}
+	var joined *client.Joined
+	var err error
+	if o.lostExit > 0 {
+		joined, o.join, err = joinWithin(ctx, request, time.Duration(o.lostExit), a.serverLogger())
+	} else {
+		joined, err = client.Join(ctx, request)
+	}
 	if err != nil {
 		return err
 	}

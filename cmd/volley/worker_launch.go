@@ -2,7 +2,152 @@
 
 package main
 
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/volley-batch/volley/internal/cluster/gossip"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+const (
+	// defaultLostExit outlasts the reboot of a coordinator.
+	defaultLostExit = duration(5 * time.Minute)
+	// launchDirPattern is the name of a launched worker's data directory.
+	launchDirPattern = "volley-launched-*"
+	maxTokenBytes    = 1024
+)
+
 // launchOptions are the flags with which a pool starts a worker.
 type launchOptions struct {
 	id string
+}
+
+// readTokenFile sets o.token from --token-file. It does not wait for the end of the input, which ssh may keep open.
+func readTokenFile(o *workerOptions, input io.Reader) error {
+	switch {
+	case o.tokenFile == "":
+		return nil
+	case o.token != "":
+		return usagef("give --token or --token-file, not both")
+	case o.tokenFile != "-":
+		file, err := os.Open(o.tokenFile)
+		if err != nil {
+			return usagef("--token-file: %w", err)
+		}
+		defer file.Close() // only read
+		input = file
+	}
+	line, err := bufio.NewReader(io.LimitReader(input, maxTokenBytes)).ReadString('\n')
+	o.token = strings.TrimPrefix(line, "\ufeff")
+	if err == nil || errors.Is(err, io.EOF) {
+		_, err = pki.ParseToken(o.token)
+	}
+	if err != nil {
+		return usagef("--token-file %s: %w", o.tokenFile, err)
+	}
+	return nil
+}
+
+// prepareLaunch gives a launched worker a name, a directory and defaults with which any number can share a host.
+func prepareLaunch(ctx context.Context, a *app, o *workerOptions) (removeData func(), err error) {
+	if o.join == "" || o.token == "" {
+		return nil, usagef("--launch needs --join and --token-file")
+	}
+	box, err := o.sandbox.options()
+	if err != nil {
+		return nil, err
+	}
+	relaxUmaskForTasks(box)
+	a.signals.launched.Store(true)
+	surviveClosedPipes()
+	host, _ := os.Hostname() // there is a name without it
+	o.name = cmp.Or(o.name, shortHostName(host)) + "-" + strings.ToLower(rand.Text()[:4])
+	o.http, o.lostExit = cmp.Or(o.http, metricsOff), cmp.Or(o.lostExit, defaultLostExit)
+	o.gossip = cmp.Or(o.gossip, gossipOptions{listen: gossipOff})
+	o.orphan = time.Second // no worker will adopt its tasks
+	// Before /tmp, which is often in memory. A home is often shared, slow and small.
+	parents := []string{cmp.Or(a.getenv("TMPDIR"), "/var/tmp"), "/tmp"}
+	if o.data != "" {
+		parents = []string{o.data}
+	}
+	for _, parent := range parents {
+		if o.data, err = makeLaunchDir(parent, dataDirMode(box)); err == nil {
+			removeAbandonedLaunchDirs(ctx, parent)
+			return func() { _ = stage.RemoveAll(o.data) }, nil // the next worker tries again
+		}
+	}
+	return nil, fmt.Errorf("worker directory: %w; name another place with --data", err)
+}
+
+// shortHostName returns a host's name without its domain, if that can be the name of a node.
+func shortHostName(host string) string {
+	short, _, _ := strings.Cut(host, ".")
+	if pki.CheckName("name", short) != nil {
+		return "node"
+	}
+	return short
+}
+
+func makeLaunchDir(parent string, mode os.FileMode) (string, error) {
+	if err := os.MkdirAll(parent, mode); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(parent, launchDirPattern)
+	if err != nil {
+		return "", err
+	}
+	return dir, os.Chmod(dir, mode)
+}
+
+// removeAbandonedLaunchDirs removes what killed workers of this user have left in parent, as far as it can.
+func removeAbandonedLaunchDirs(ctx context.Context, parent string) {
+	// On a shared disk, it takes long to be sure that another machine is dead.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	// A worker writes this file once it has its lock.
+	started, _ := filepath.Glob(filepath.Join(parent, launchDirPattern, "pid"))
+	for _, path := range started {
+		dir := filepath.Dir(path)
+		info, err := os.Lstat(dir)
+		if err != nil || !info.IsDir() || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+			continue
+		}
+		if lock, err := dirlock.Acquire(ctx, worker.LockPaths(dir)[0], dirlock.Options{SkipRecent: true}); err == nil {
+			_ = lock.Release()
+			_ = stage.RemoveAll(dir)
+		}
+	}
+}
+
+// launchedPeerHost returns the address at which other machines reach a launched worker, or else loopback.
+// The route to the coordinator does not show it if that is a tunnel.
+func launchedPeerHost(ctx context.Context, coordinators []string, getenv func(string) string) string {
+	for _, addr := range coordinators {
+		if own, ok := gossip.LocalAddr(ctx, addr); ok && !own.IsLoopback() {
+			return own.String()
+		}
+	}
+	// Client address, client port, server address, server port. A batch job inherits that of its login node.
+	if ssh := strings.Fields(getenv("SSH_CONNECTION")); len(ssh) == 4 {
+		if l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(ssh[2], "0")); err == nil {
+			_ = l.Close()
+			return ssh[2]
+		}
+	}
+	return "127.0.0.1"
 }
