@@ -25,7 +25,7 @@ func TestStaysOpen(t *testing.T) {
 		"events, written once":     {time.Minute, func(*os.File, int) error { return nil }, nil},
 		"a log":                    {time.Minute, func(f *os.File, n int) error { _, err := fmt.Fprintln(f, "step", n); return err }, nil},
 		"a model that is saved":    {10 * time.Second, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 4<<20)); return err }, ErrNeverQuiet},
-		"a model, for a minute":    {time.Minute, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 64<<20)); return err }, ErrNeverQuiet},
+		"a model, for a minute":    {time.Minute, func(f *os.File, n int) error { return f.Truncate(int64(n+1) << 30) }, ErrNeverQuiet},
 		"a database, just written": {time.Minute, func(f *os.File, n int) error { _, err := f.WriteAt([]byte{byte(n)}, 24); return err }, ErrNeverQuiet},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,6 +52,11 @@ func TestStaysOpen(t *testing.T) {
 				o.since, o.paused = time.Now().Add(-tt.open), false
 				if err := tt.write(f, n); err != nil {
 					t.Fatal(err)
+				}
+				if tt.want != nil { // it has just been written, however slow this machine is
+					if err := os.Chtimes(f.Name(), time.Time{}, time.Now().Add(time.Hour)); err != nil {
+						t.Fatal(err)
+					}
 				}
 				if err := l.MeasureUnsent(dir); err != nil {
 					t.Fatal(err)
