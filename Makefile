@@ -87,7 +87,8 @@ demo: build examples ## Run the digits sweep, embedded, and rank its result
 
 .PHONY: deps
 deps: ## Install system packages that the tests need
-	@missing=; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin; do \
+	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
+		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge; do \
 		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
 	done; \
 	for m in mpi4py torch sklearn; do \
@@ -227,7 +228,7 @@ aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 # The folders whose Python is checked. Add each new one.
-CHECKED_PYTHON := bench/tables examples/paper
+CHECKED_PYTHON := bench/pools bench/tables examples/paper
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
@@ -320,6 +321,12 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
 	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
 	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
+
+.PHONY: bench-pools
+bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0
+	.bench/venv/bin/python -B bench/pools/first_result.py $(POOLS)
 
 .PHONY: bench-tables
 bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')

@@ -6,7 +6,9 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,11 +45,12 @@ func Run(t *testing.T, b Backend) {
 	t.Run("refused", b.testRefused)
 }
 
-// Open returns a provider with a directory of its own, as on a new leader.
+// Open returns a provider with a directory of its own, as on a new leader. The process id in its cluster
+// keeps it from the machines of other runs of the tests.
 func (b Backend) Open(t *testing.T, cluster, pool string) provider.Provider {
 	t.Helper()
 	p, err := b.New(provider.Config{
-		Cluster: cluster, Pool: pool, Addr: b.Addr, Settings: b.Settings, Dir: filepath.Join(t.TempDir(), "pool"), Log: slog.New(slog.DiscardHandler),
+		Cluster: fmt.Sprint(cluster, os.Getpid()), Pool: pool, Addr: b.Addr, Settings: b.Settings, Dir: filepath.Join(t.TempDir(), "pool"), Log: slog.New(slog.DiscardHandler),
 	})
 	must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
