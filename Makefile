@@ -96,7 +96,9 @@ deps: ## Install system packages that the tests need
 	done; \
 	if [ "$$(uname)" != Linux ]; then echo 'nothing to install: tests of Linux alone say that they are left out'; \
 	elif [ -z "$$missing" ]; then echo 'all that the tests need is there'; \
-	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then echo "installing with apt-get, for the tests:$$missing"; apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
+	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then echo "installing with apt-get, for the tests:$$missing"; \
+		case $$missing in *openssh-server*) mkdir -p /etc/ssh; touch /etc/ssh/sshd_not_to_be_run; echo '/etc/ssh/sshd_not_to_be_run keeps the new sshd from serving port 22' ;; esac; \
+		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
 	else echo "missing, and the tests that need them say so:$$missing"; fi
 
 # Tests run in four groups, side by side, and each test is in one of them. Only the race
