@@ -27,6 +27,8 @@ func featureOfFormat8(spec *volleyv1.JobSpec) string {
 		return "`stop`"
 	case spec.GetMetric().GetPattern() != "":
 		return "`metric.pattern`"
+	case spec.GetDeadline() != nil:
+		return "`deadline`"
 	case spec.GetMaxFailures() != nil:
 		return "`maxFailures`"
 	case spec.GetSpace().GetMap().GetGrow() != nil:

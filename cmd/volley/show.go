@@ -184,6 +184,9 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	if ms := d.Spec.GetEstimateMs(); ms > 0 {
 		f.add("estimate", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
 	}
+	if due := d.Spec.GetDeadline(); due != nil {
+		f.add("deadline", "%s", render.Time(cmp.Or(due.GetAt(), d.Job.GetCreatedAt()+due.GetAfterMs())))
+	}
 	if n := d.Spec.GetConcurrency(); n > 0 {
 		f.add("concurrency", "%s", render.Count(n))
 	}

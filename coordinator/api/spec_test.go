@@ -63,6 +63,7 @@ func TestSubmitRefusesDevicesAndRanks(t *testing.T) {
 		"zone":         {func(s *volleyv1.JobSpec) { s.Placement = &volleyv1.Placement{Zone: "-"} }, []string{`placement.zone "-"`}},
 		"strategy":     {func(s *volleyv1.JobSpec) { s.Placement = &volleyv1.Placement{Strategy: 9} }, []string{"placement.strategy 9"}},
 		"node label":   {func(s *volleyv1.JobSpec) { s.Placement = &volleyv1.Placement{Labels: []*volleyv1.Label{{Key: "a=b"}}} }, []string{"placement.labels[0]"}},
+		"deadline":     {func(s *volleyv1.JobSpec) { s.Deadline = &volleyv1.Deadline{AfterMs: 1, At: 1} }, []string{"either after_ms or at"}},
 		"estimate":     {func(s *volleyv1.JobSpec) { s.EstimateMs = -1 }, []string{"estimate_ms -1"}},
 		"no nodes":     {ranks(&volleyv1.MultiNode{}), []string{"multi_node.nodes 0"}},
 		"many nodes":   {ranks(&volleyv1.MultiNode{Nodes: math.MaxUint32}), []string{"multi_node.nodes 4294967295"}},

@@ -186,12 +186,17 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 		{"grace_ms", spec.GetGraceMs(), maxMillis},
 		{"max_output_bytes", spec.GetMaxOutputBytes(), maxOutputBytes},
 		{"estimate_ms", spec.GetEstimateMs(), maxMillis},
+		{"deadline.after_ms", spec.GetDeadline().GetAfterMs(), maxMillis},
+		{"deadline.at", spec.GetDeadline().GetAt(), math.MaxInt64},
 		{"priority", int64(spec.GetPriority()), maxPriority},
 		{"retry.attempts", int64(spec.GetRetry().GetAttempts()), MaxAttempts},
 	} {
 		if err := CheckRange(f.field, f.value, f.max); err != nil {
 			return err
 		}
+	}
+	if d := spec.GetDeadline(); d != nil && (d.GetAfterMs() == 0) == (d.GetAt() == 0) {
+		return request.Invalid("deadline must have either after_ms or at")
 	}
 	switch most := spec.GetMaxFailures(); {
 	case most == nil:

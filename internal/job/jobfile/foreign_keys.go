@@ -84,7 +84,7 @@ var foreignKeyHints = map[string]map[string]string{
 		"if": writeAfter, "when": writeAfter, "condition": writeAfter, "triggerrule": writeAfter, "after": writeAfter,
 		"continueonerror": writeMayFail, "allowfailure": writeMayFail, "mayfail": writeMayFail,
 		"at": writeNotBefore, "delay": writeNotBefore, "wait": writeNotBefore, "notbefore": writeNotBefore,
-		"sla": writeLate, "deadline": writeLate, "late": writeLate,
+		"sla": writeLate, "late": writeLate,
 		"name": "remove it: a step is called by its key", "steps": "a step cannot be a flow: write all steps side by side",
 		"schedule": writeAtTop + "; a step has `days` and `notBefore`",
 	},

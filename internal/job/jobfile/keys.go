@@ -135,6 +135,10 @@ var jobFields = []field[jobSpec]{
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.EstimateMs, _ = d.duration(n, path) },
 	},
 	{
+		key: "deadline", typ: "duration | time", example: "deadline: 12h", read: readDeadline,
+		doc: "When the job should have ended: from its submit, or as in `2026-12-28 09:00` (local time). A pool waits for Spot machines while that leaves time, and then starts them on demand. It stops nothing.",
+	},
+	{
 		key: "grace", typ: "duration", def: "30s", doc: "Time between SIGTERM and SIGKILL.", example: "grace: 5s",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.GraceMs, _ = d.duration(n, path) },
 	},
