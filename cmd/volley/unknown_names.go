@@ -91,7 +91,7 @@ func warnOfUnknownPools(ctx context.Context, stderr io.Writer, s *session, pools
 	all, _ := s.Pools(ctx)
 	var known []string
 	for _, p := range all {
-		if p.GetNodes() > 0 {
+		if p.GetNodes() > 0 || p.GetPool().GetProvider() != nil {
 			known = append(known, p.GetPool().GetName())
 		}
 	}

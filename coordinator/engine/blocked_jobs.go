@@ -50,6 +50,9 @@ func (t *blockTimers) tick(s *state.State, propose proposeFunc, at time.Duration
 			blocked = make(map[uint64]blockedSince, len(t.byJob))
 		}
 		for _, id := range c.Jobs() {
+			if len(s.Pools().MachineWaits()[id]) > 0 && s.Job(id).TimeNeeded() != s.Job(c.Jobs()[0]).TimeNeeded() && scheduler.BlockCauseOf(s, s.Job(id)) != cause {
+				continue // only the first is too long for the machines of a provider
+			}
 			since, known := t.byJob[id]
 			if !known || since.cause != cause {
 				since = blockedSince{cause, at}

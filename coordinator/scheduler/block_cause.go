@@ -25,8 +25,24 @@ func isNearer(a, b volleyv1.BlockCause) bool {
 }
 
 // BlockCauseOf says why ready tasks of the job would not start even if all other work ended. All jobs of a class
-// have the same answer.
+// have the same answer, unless they differ in what a provider does for them.
 func BlockCauseOf(s *state.State, j *state.Job) volleyv1.BlockCause {
+	cause := blockCauseWithoutLaunches(s, j)
+	if cause == notBlocked {
+		return cause
+	}
+	isStartedByHand := func(w *state.Worker) bool {
+		return w.Hello.GetLaunchId() == "" && w.Status != state.NodeLeft && j.Place.Matches(w)
+	}
+	if waits := machineWaitsOf(s, j); len(waits) > 0 {
+		if ofPools := machineOutlooks[waits[0].GetCause()].blocked; isNearer(ofPools, cause) || !slices.ContainsFunc(s.Workers(), isStartedByHand) {
+			return ofPools
+		}
+	}
+	return cause
+}
+
+func blockCauseWithoutLaunches(s *state.State, j *state.Job) volleyv1.BlockCause {
 	if !s.Pools().HasChoice(j) {
 		return blockCauseInPool(s, j)
 	}

@@ -101,6 +101,7 @@ func explainCompanion(s *state.State, c *state.Job, shown volleyv1.JobState) *vo
 		return r
 	}
 	r.Reason = fmt.Sprintf("%s waits for a node to %s: none of its nodes is ready, runs this version of volley and has room for that", what, work)
+	explainMachines(s, c, what, r)
 	live, _ := s.JobIndex().Companions()
 	for id := range live.Below(c.ID) {
 		if earlier := s.Job(id); table != "" && tableWrittenBy(s, earlier) == table {

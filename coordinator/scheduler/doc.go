@@ -120,6 +120,8 @@
 // The limit of a pool is kept and freed like a quota. A job whose queue has several pools is tried in each, in
 // their order; room that is reserved for it may be in any.
 //
+// FindDemand tells the scaler what more nodes could start. Explain adds the scaler's answer, see state.MachineWaits.
+//
 // # Multi-node jobs
 //
 // A multi-node job is granted as a whole or not at all, so two of them cannot deadlock by

@@ -31,7 +31,9 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 	r := explainState(s, j, task, h)
 	explainPreemption(s, s.Quotas().NextPool(j), task, h, r)
 	if j.Ready() > 0 && (task == nil || r.GetState() == volleyv1.JobState_JOB_STATE_RUNNABLE) {
-		r.BlockCause = BlockCauseOf(s, cmp.Or(s.FirstWaitingPoint(j), j))
+		waiting := cmp.Or(s.FirstWaitingPoint(j), j)
+		r.BlockCause = BlockCauseOf(s, waiting)
+		explainMachines(s, waiting, "job "+j.IDString(), r)
 	}
 	return r
 }

@@ -259,7 +259,7 @@ func (m *shortage) addIfRecoverable(s *state.State, j *state.Job, w *state.Worke
 		m.missing = append(m.missing, fmt.Sprintf("%s is lost", w.Name()))
 	case w.Status == state.NodeReady && devices:
 		m.missing = append(m.missing, fmt.Sprintf("%d of the %d devices of %s %s out of use (%s)", out, all, w.Name(), verb(uint64(out), "is", "are"), formatUnusableDevices(w)))
-	case w.Status == state.NodeReady && m.group.countFitting(&whole) > 0 && !s.StaysFor(w, j.TimeNeeded()):
+	case w.Status == state.NodeReady && m.group.countFitting(&whole) > 0 && jobOutlivesWorker(s, j, w):
 		m.missing = append(m.missing, formatTimeLeft(w, j, s.Now()))
 	default:
 		return

@@ -70,7 +70,7 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 		switch {
 		case holds && keeps && j.Shape.GPU == 0 && w.HasDevices():
 			n.keptForGPU++
-		case holds && !s.StaysFor(w, j.TimeNeeded()):
+		case holds && jobOutlivesWorker(s, j, w):
 			if n.endingSoon++; n.lastToEnd == nil || w.EndsAt() > n.lastToEnd.EndsAt() {
 				n.lastToEnd = w
 			}
@@ -292,7 +292,7 @@ func (n *nodeSurvey) explainEndingTooSoon(j *state.Job, what, waits string, now 
 	r.Reason = fmt.Sprintf("%s %s for a node that stays: %s", what, waits, formatTimeLeft(n.lastToEnd, j, now))
 	if n.endingSoon > 1 {
 		r.Reason = fmt.Sprintf("%s %s for a node that stays: of %d that are large enough the last to end is %s; it has %s left, a task takes %s",
-			what, waits, n.endingSoon, n.lastToEnd.Name(), formatDuration(max(n.lastToEnd.EndsAt()-now, 0)), formatDuration(j.TimeNeeded()))
+			what, waits, n.endingSoon, n.lastToEnd.Name(), formatDuration(max(n.lastToEnd.EndsAt()-now, 0)), formatDuration(j.TimeNeededOn(n.lastToEnd)))
 	}
 	r.Remedy = "add a node that stays longer, or correct `estimate`; tasks with `checkpoint:` may start there, and continue elsewhere"
 }

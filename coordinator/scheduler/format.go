@@ -159,7 +159,7 @@ func formatDuration(ms int64) string {
 // formatTimeLeft says how long the worker stays, and how long the job needs it: "node w1 has 12m
 // left, a task takes 30m".
 func formatTimeLeft(w *state.Worker, j *state.Job, now int64) string {
-	return fmt.Sprintf("node %s has %s left, a task takes %s", w.Name(), formatDuration(max(w.EndsAt()-now, 0)), formatDuration(j.TimeNeeded()))
+	return fmt.Sprintf("node %s has %s left, a task takes %s", w.Name(), formatDuration(max(w.EndsAt()-now, 0)), formatDuration(j.TimeNeededOn(w)))
 }
 
 // joinNames lists names, at most eight.

@@ -30,7 +30,7 @@ func fits(r state.Room, shape state.Shape) uint64 { return r.Fits(shape) }
 
 // jobOutlivesWorker reports whether the worker would end before a task of the job does.
 func jobOutlivesWorker(s *state.State, j *state.Job, w *state.Worker) bool {
-	return w.EndsAt() != 0 && !s.StaysFor(w, j.TimeNeeded())
+	return w.EndsAt() != 0 && !s.StaysFor(w, j.TimeNeededOn(w))
 }
 
 // taskEndIfStarted returns when a task of the job would end if it started now, in Unix

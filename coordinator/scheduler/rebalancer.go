@@ -183,7 +183,7 @@ func takeBackFor(s *state.State, emit Emit, w *state.Worker, shapes []*donorHeap
 	var from donor
 	var of *donorHeap
 	for _, d := range shapes {
-		if fits(w.Room(), d.needs.key.Shape) == 0 || !d.needs.mayRunOn(w) || !s.Quotas().AllowsWorker(d.job, d.job.Shape, w) {
+		if fits(w.Room(), d.needs.key.Shape) == 0 || !d.needs.mayRunOn(w) || jobOutlivesWorker(s, d.job, w) || !s.Quotas().AllowsWorker(d.job, d.job.Shape, w) {
 			continue
 		}
 		got, ok := d.popBest(w.Num)

@@ -331,6 +331,19 @@ func (j *Job) TimeNeeded() int64 {
 	return j.Spec.GetEstimateMs()
 }
 
+// TimeNeededOn is TimeNeeded for a worker with an end. One of a launch will be replaced, so it goes by the measured
+// mean or the timeout if there is no estimate; but only in the second half of its life, so that every task gets a try.
+func (j *Job) TimeNeededOn(w *Worker) int64 {
+	if w.Hello.GetLaunchId() == "" || j.Spec.GetCheckpoint() != nil || j.Spec.GetEstimateMs() > 0 {
+		return j.TimeNeeded()
+	}
+	ms := j.Spec.GetTimeoutMs()
+	if us := j.MeanDuration(); us > 0 {
+		ms = int64(us / 1000)
+	}
+	return max(min(ms, (w.endsAt-w.Connected)/2), 0)
+}
+
 // Leases of the job by number, ascending.
 func (j *Job) Leases() []uint64 { return j.leases.list() }
 

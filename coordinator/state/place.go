@@ -107,6 +107,14 @@ func (p *Place) Matches(w *Worker) bool {
 	return p.names(w) && !p.isTooOld(w) && (p.image == nil || p.image.areMetBy(w.Hello))
 }
 
+// MayMatch is Matches, also for a PlannedWorker of which nobody knows yet which images it runs.
+func (p *Place) MayMatch(w *Worker) bool {
+	if w.pools == nil && w.Hello.GetImages() == nil {
+		return p.names(w)
+	}
+	return p.Matches(w)
+}
+
 // RefusesImage reports whether ImageRefusal has a reason, without making a text.
 func (p *Place) RefusesImage(w *Worker) bool {
 	return p.image != nil && p.names(w) && !p.isTooOld(w) && !p.image.areMetBy(w.Hello)

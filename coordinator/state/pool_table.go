@@ -58,6 +58,29 @@ func (t *PoolTable) Changes() uint64 { return t.changes }
 // SetMachineWaits notes the scaler's latest findings, for explanations. It may be called where the state is read.
 func (t *PoolTable) SetMachineWaits(waits MachineWaits) { t.machineWaits = waits }
 
+// MachineWaits returns what was last set. It must not be written to.
+func (t *PoolTable) MachineWaits() MachineWaits { return t.machineWaits }
+
+// LaunchRoutes lists the enabled pools with a provider on whose machines a job may run: in the order of its queue,
+// and then by name.
+func (t *PoolTable) LaunchRoutes(j *Job) (routes []LaunchRoute) {
+	var launchers []string
+	for name, p := range t.configured {
+		if p.settings.GetProvider() != nil && !p.Disabled() {
+			launchers = append(launchers, name)
+		}
+	}
+	slices.Sort(launchers)
+	for _, name := range launchers {
+		if pool, ok := t.FirstPoolOn(j, &Worker{Hello: &volleyv1.Hello{Pool: name}}); ok {
+			routes = append(routes, LaunchRoute{name, pool})
+		}
+	}
+	order := t.byQueue[j.Place.queue]
+	slices.SortStableFunc(routes, func(a, b LaunchRoute) int { return slices.Index(order, a.RunsIn) - slices.Index(order, b.RunsIn) })
+	return routes
+}
+
 // Get returns the pool of a name. There is one for every name.
 func (t *PoolTable) Get(name string) *Pool {
 	if p := t.configured[name]; p != nil {

@@ -42,6 +42,8 @@ type Worker struct {
 	// slots is the sum over all leases; exclusiveSlots over those that have the node to
 	// themselves.
 	slots, exclusiveSlots uint64
+	// slotChanges is in no snapshot.
+	slotChanges uint64
 	// drain is replaced, never written to: frozen copies share it.
 	drain *Drain
 	// leaving: the worker process asked for no more work.
@@ -57,6 +59,17 @@ type Worker struct {
 	// reclaimed: the cloud provider took the Spot machine away, after a notice.
 	reclaimed bool
 }
+
+// PlannedWorker returns the empty worker that a Hello would make. It is in no state, and counts as a member of any pool.
+func PlannedWorker(h *volleyv1.Hello) *Worker {
+	w := &Worker{Hello: h, Capacity: Shape{CPUMilli: h.GetCapacity().GetCpuMilli(), Memory: h.GetCapacity().GetMemoryBytes(), GPU: countDevices(h)}}
+	w.update(h, false, 0)
+	w.updateFree()
+	return w
+}
+
+// SlotChanges grows whenever a lease takes or frees slots, so that a task between two looks is noticed.
+func (w *Worker) SlotChanges() uint64 { return w.slotChanges }
 
 // NodeID is the stable id of the worker's node.
 func (w *Worker) NodeID() string { return w.Hello.GetNodeId() }
@@ -146,6 +159,7 @@ func (w *Worker) stopping() bool { return w.drain != nil && w.drain.Stopping }
 func (w *Worker) addUsage(l *Lease, n int64) {
 	w.Used = w.Used.add(l.need, n)
 	w.slots += uint64(n)
+	w.slotChanges++
 	if l.need.Exclusive {
 		w.exclusiveSlots += uint64(n)
 	}
