@@ -52,6 +52,3 @@ type Ending struct {
 	// StopTasks: running tasks are stopped now and go on elsewhere, from their checkpoints. Else they finish.
 	StopTasks bool
 }
-
-// Memory is what one Plan tells the next. Losing it keeps idle machines longer, and may cost a launch in vain.
-type Memory struct{}
