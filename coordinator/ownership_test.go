@@ -258,7 +258,7 @@ var otherCalls = strings.Fields(`
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	PutSchedule GetSchedule ListSchedules PauseSchedule RunSchedule DeleteSchedule
-	ListPools PutPool DeletePool
+	ListPools PutPool DeletePool TryPool ResumePool ListLaunches
 	ListReceivers PutReceiver DeleteReceiver TestReceiver
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)

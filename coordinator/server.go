@@ -32,6 +32,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/workerstore"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -248,6 +249,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.StoredLogs = s.workerStore
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore
+	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
 	a.HoldSchedules = c.HoldSchedules
 	rules := awsbatch.NewRuleRunner(s.conn)
 	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
@@ -642,6 +644,28 @@ func (s *Server) reopenJournal(ctx context.Context, old journal.Journal) (journa
 	}
 	s.cfg.Logger.Info("coordinator lost the leadership; reopening its journal")
 	return s.openJournal()
+}
+
+// joinAddrs lists where launched workers reach the coordinators, this one first.
+func (s *Server) joinAddrs() []string {
+	host, _ := os.Hostname()
+	addrs := []string{replaceAnyHost(s.peers.addr, host)}
+	if r := s.peers.raft(); s.cfg.Cluster != nil && r != nil {
+		for _, m := range r.Members() {
+			if m.Addr != s.peers.addr {
+				addrs = append(addrs, m.Addr)
+			}
+		}
+	}
+	return addrs
+}
+
+// replaceAnyHost puts host into an address that stands for all interfaces.
+func replaceAnyHost(addr, host string) string {
+	if ip, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(ip).IsUnspecified() {
+		return net.JoinHostPort(host, port)
+	}
+	return addr
 }
 
 // resumeAPI continues the work of the previous leader.

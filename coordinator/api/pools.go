@@ -3,14 +3,20 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -21,6 +27,7 @@ type poolService struct {
 	volleyv1.UnimplementedPoolServiceServer
 
 	engine Engine
+	scaler *scaler.Driver
 }
 
 const (
@@ -39,14 +46,22 @@ func (s *poolService) PutPool(ctx context.Context, req *volleyv1.PutPoolRequest)
 	if err != nil {
 		return nil, err
 	}
+	if p.GetProvider() != nil && isAdmin(ctx) {
+		if err := s.scaler.CheckProvider(p); err != nil {
+			return nil, request.Invalid("pool.provider: %v", err)
+		}
+	}
 	name, out := p.GetName(), &volleyv1.PutPoolResponse{}
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_PoolPut{PoolPut: p}}, engine.Views{
 		Before: func(st *state.State) error {
 			old := st.Pools().Get(name)
 			update.keepOthers(p, old.Settings())
-			return checkPutMode(req.GetMode(), "pool", name, old.Configured() || name == state.BuiltInPool)
+			if err := checkPutMode(req.GetMode(), "pool", name, old.Configured() || name == state.BuiltInPool); err != nil {
+				return err
+			}
+			return completeProvider(ctx, p, old.Settings(), update)
 		},
-		After: func(st *state.State, _ state.Result) { out.Pool = st.Pools().Get(name).Settings() },
+		After: func(st *state.State, _ state.Result) { out.Pool = visiblePool(ctx, st.Pools().Get(name).Settings()) },
 	}); err != nil {
 		return nil, request.ToStatus(err)
 	}
@@ -80,13 +95,19 @@ func checkedPool(p *volleyv1.Pool) (*volleyv1.Pool, error) {
 	for _, l := range p.GetNodeLabels() {
 		out.NodeLabels = append(out.NodeLabels, &volleyv1.Label{Key: l.GetKey(), Value: l.GetValue()})
 	}
-	return out, nil
+	return out, copyProvider(out, p)
 }
 
 // ListPools implements PoolService.
 func (s *poolService) ListPools(ctx context.Context, _ *volleyv1.ListPoolsRequest) (*volleyv1.ListPoolsResponse, error) {
 	out := &volleyv1.ListPoolsResponse{}
-	if err := s.engine.View(ctx, func(st *state.State) { out.Pools = st.Pools().List() }); err != nil {
+	if err := s.engine.View(ctx, func(st *state.State) {
+		out.Pools = st.Pools().List()
+		for _, info := range out.Pools {
+			st.Launches().Describe(info, time.Now().UnixMilli())
+			info.Pool = visiblePool(ctx, info.Pool)
+		}
+	}); err != nil {
 		return nil, request.ToStatus(err)
 	}
 	return out, nil
@@ -97,8 +118,62 @@ func (s *poolService) DeletePool(ctx context.Context, req *volleyv1.DeletePoolRe
 	if err := checkSettingName("name", req.GetName()); err != nil {
 		return nil, err
 	}
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_PoolDelete{PoolDelete: req.GetName()}}); err != nil {
+	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_PoolDelete{PoolDelete: req.GetName()}}, engine.Views{
+		Before: func(st *state.State) error {
+			if st.Pools().Get(req.GetName()).Settings().GetProvider() != nil && !isAdmin(ctx) {
+				return providerDenied(req.GetName())
+			}
+			return nil
+		},
+	}); err != nil {
 		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.DeletePoolResponse{}, nil
+}
+
+// TryPool implements PoolService.
+func (s *poolService) TryPool(ctx context.Context, req *volleyv1.TryPoolRequest) (*volleyv1.TryPoolResponse, error) {
+	p, err := checkedPool(req.GetPool())
+	if err != nil {
+		return nil, err
+	}
+	if err := completeProvider(ctx, p, &volleyv1.Pool{}, nil); err != nil {
+		return nil, err
+	}
+	if err := s.scaler.CheckProvider(p); err != nil {
+		return nil, request.Invalid("pool.provider: %v", err)
+	}
+	var clusterID string
+	if err := s.engine.View(ctx, func(st *state.State) { clusterID = st.ClusterID() }); err != nil {
+		return nil, request.ToStatus(err)
+	}
+	out, err := s.scaler.Try(ctx, clusterID, p, req.GetDryRun())
+	if err != nil {
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
+	return out, nil
+}
+
+// ResumePool implements PoolService.
+func (s *poolService) ResumePool(ctx context.Context, req *volleyv1.ResumePoolRequest) (*volleyv1.ResumePoolResponse, error) {
+	if err := checkSettingName("name", req.GetName()); err != nil {
+		return nil, err
+	}
+	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_PoolPause{PoolPause: &journalv1.PoolPause{Pool: req.GetName()}}}); err != nil {
+		return nil, request.ToStatus(err)
+	}
+	return &volleyv1.ResumePoolResponse{}, nil
+}
+
+// ListLaunches implements PoolService.
+func (s *poolService) ListLaunches(ctx context.Context, req *volleyv1.ListLaunchesRequest) (*volleyv1.ListLaunchesResponse, error) {
+	if err := checkSettingName("pool", req.GetPool()); err != nil {
+		return nil, err
+	}
+	out := &volleyv1.ListLaunchesResponse{}
+	if err := s.engine.View(ctx, func(st *state.State) { out.Launches = st.Launches().OfPool(req.GetPool()) }); err != nil {
+		return nil, request.ToStatus(err)
+	}
+	slices.SortStableFunc(out.Launches, func(a, b *volleyv1.Launch) int { return cmp.Compare(b.RequestedAt, a.RequestedAt) })
+	return out, nil
 }

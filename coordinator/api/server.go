@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
@@ -108,6 +109,8 @@ type Config struct {
 	NotifyDir string
 	// AwsBodies makes the notifications in the format "aws".
 	AwsBodies notify.AwsBodies
+	// Scaler is for pools with a provider.
+	Scaler scaler.Config
 	// Log may be nil.
 	Log *slog.Logger
 }
@@ -208,7 +211,7 @@ func New(c Config) *Server {
 		aws:     newAwsService(c, awsCache),
 		outputs: &outputService{engine: c.Engine, blobs: blobs},
 		queues:  &queueService{engine: c.Engine},
-		pools:   &poolService{engine: c.Engine},
+		pools:   &poolService{engine: c.Engine, scaler: scaler.New(c.Engine, c.Scaler)},
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
@@ -222,7 +225,7 @@ func New(c Config) *Server {
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
-	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier}
+	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
 		*s.drivers = append(*s.drivers, s.schedules.driver)

@@ -152,6 +152,10 @@ func auditObject(m any) string {
 		return "receiver " + truncate(m.GetName())
 	case *volleyv1.PutPoolRequest:
 		return describePool(m.GetPool())
+	case *volleyv1.TryPoolRequest:
+		return describePool(m.GetPool())
+	case *volleyv1.ResumePoolRequest:
+		return "pool " + m.GetName()
 	case *volleyv1.DeletePoolRequest:
 		return "pool " + m.GetName()
 	case *volleyv1.DeleteQueueRequest:
@@ -236,6 +240,9 @@ func describeQueue(q *volleyv1.Queue) string {
 
 func describePool(p *volleyv1.Pool) string {
 	text := "pool " + p.GetName()
+	if m := p.GetProvider().ProtoReflect(); p.GetProvider().GetKind() != nil {
+		text += " provider=" + string(m.WhichOneof(m.Descriptor().Oneofs().ByName("kind")).Name())
+	}
 	if p != nil && p.MaxCpuMilli != nil {
 		text += " cpus=" + state.QuotaCPUs.Number(p.GetMaxCpuMilli())
 	}

@@ -101,9 +101,12 @@ var accessRules = map[string]accessRule{
 	volleyv1.NotifyService_DeleteReceiver_FullMethodName: {minRole: pki.Operator, writes: true},
 	volleyv1.NotifyService_TestReceiver_FullMethodName:   {minRole: pki.Operator, writes: true},
 
-	pools + "ListPools":  {minRole: pki.Viewer},
-	pools + "PutPool":    {minRole: pki.Operator, writes: true},
-	pools + "DeletePool": {minRole: pki.Operator, writes: true},
+	pools + "ListPools":    {minRole: pki.Viewer},
+	pools + "PutPool":      {minRole: pki.Operator, writes: true},
+	pools + "DeletePool":   {minRole: pki.Operator, writes: true},
+	pools + "ListLaunches": {minRole: pki.Viewer},
+	pools + "ResumePool":   {minRole: pki.Operator, writes: true},
+	pools + "TryPool":      {minRole: pki.Admin, writes: true},
 
 	shares + "ListShares":     {minRole: pki.Viewer},
 	shares + "PutShare":       {minRole: pki.Operator, writes: true},

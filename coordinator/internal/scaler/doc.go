@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package scaler starts and ends the machines of pools. Plan decides, and is pure. Driver acts on the leader.
+//
+// The driver is one goroutine, which compares the state with what providers have said. Each call of a provider has
+// a goroutine of its own. Without a pool that has a provider or launches, nothing runs.
+//
+// A launch is durable as REQUESTED before Start, and as ENDING before End. It has one call at a time, so Start never
+// follows End, and the next leader repeats whichever was due. It is ENDED when End has succeeded after the provider
+// has shown it, or has had a minute to. Whatever else a provider lists for the pool is ended too.
+//
+// Refusals and counts of failures are in the leader's memory. A pause is journaled. Closing the driver ends no machine.
+package scaler

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scaler
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Engine is what the driver needs of the engine.
+type Engine interface {
+	DoAll(ctx context.Context, commands []engine.Command) []engine.Outcome
+	View(ctx context.Context, f func(*state.State)) error
+}
+
+// Config of a Driver.
+type Config struct {
+	// CA makes the tokens of launches. If it is nil, launches are ended and none is started.
+	CA *pki.CA
+	// Addr is provider.Config.Addr. JoinAddrs returns provider.Request.JoinAddrs, for pools that name none.
+	Addr      string
+	JoinAddrs func() []string
+	// Dir has a directory for each pool.
+	Dir string
+	// NewProvider is nil except in tests.
+	NewProvider func(provider.Config) (provider.Provider, error)
+	// Log may be nil.
+	Log *slog.Logger
+}
+
+// Driver launches and ends machines while its coordinator leads. It is safe for concurrent use.
+type Driver struct {
+	engine Engine
+	cfg    Config
+
+	running  sync.WaitGroup
+	mu       sync.Mutex
+	loop     *loop // nil unless it leads
+	isClosed bool
+}
+
+// New returns a driver, which does nothing on its own until Resume.
+func New(eng Engine, cfg Config) *Driver {
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	if cfg.NewProvider == nil {
+		cfg.NewProvider = newProvider
+	}
+	return &Driver{engine: eng, cfg: cfg}
+}
+
+// Resume takes over from the previous leader. Call it in a view.
+func (d *Driver) Resume(st *state.State) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.loop != nil || d.isClosed {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	l := &loop{driver: d, stop: stop, calls: &callRunner{woken: make(chan struct{}, 1)}}
+	d.loop = l
+	d.running.Go(func() { l.run(ctx) })
+	if st.Launches().InUse() {
+		l.calls.wake()
+	}
+}
+
+// Release takes the effects of a durable batch.
+func (d *Driver) Release(st *state.State, effects []state.Effect) {
+	if !st.Launches().InUse() || len(effects) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	l := d.loop
+	if l == nil {
+		return
+	}
+	for _, e := range effects {
+		if e, ok := e.(state.LaunchEffect); ok && e.Resumed {
+			l.calls.post(func() { l.forgetFailures(e.Pool) })
+		}
+	}
+	l.calls.wake()
+}
+
+// Reset cancels all calls. Call it on loss of leadership. It does not block.
+func (d *Driver) Reset() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.loop != nil {
+		d.loop.stop()
+		d.loop = nil
+	}
+}
+
+// Close returns when all calls have ended.
+func (d *Driver) Close() {
+	d.mu.Lock()
+	d.isClosed = true
+	d.mu.Unlock()
+	d.Reset()
+	d.running.Wait()
+}
+
+// CheckProvider checks the settings of a pool's provider, and calls nobody.
+func (d *Driver) CheckProvider(pool *volleyv1.Pool) error {
+	p, err := d.openProvider("", pool.GetName(), pool.GetProvider())
+	if err != nil {
+		return err
+	}
+	return p.Close()
+}
+
+// Try describes a launch of the pool's first offer and, unless it is a dry run, has the provider try it.
+func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool, dryRun bool) (*volleyv1.TryPoolResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	p, err := d.openProvider(clusterID, pool.GetName(), pool.GetProvider())
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
+	offers, err := fetchOffers(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	request := d.newRequest(trialLaunch(pool.GetName(), offers[0]), pool.GetProvider(), pool.GetScaling())
+	request.Token = "token-of-a-trial"
+	description, err := p.Describe(ctx, request)
+	if err == nil && !dryRun {
+		err = p.Try(ctx, request)
+	}
+	return &volleyv1.TryPoolResponse{Offers: offers, Description: description}, err
+}
+
+func (d *Driver) openProvider(clusterID, pool string, settings *volleyv1.Provider) (provider.Provider, error) {
+	digest := sha256.Sum256([]byte(clusterID))
+	return d.cfg.NewProvider(provider.Config{
+		Cluster: hex.EncodeToString(digest[:6]), Pool: pool, Settings: settings, Addr: d.cfg.Addr,
+		Dir: filepath.Join(d.cfg.Dir, "pool-"+pool), Log: d.cfg.Log.With("pool", pool),
+	})
+}
+
+// newRequest leaves out the token.
+func (d *Driver) newRequest(l *volleyv1.Launch, settings *volleyv1.Provider, scaling *volleyv1.Scaling) provider.Request {
+	request := provider.Request{Launch: l, JoinAddrs: settings.GetJoinAddrs(), WorkerFlags: workerFlags(l.GetOffer(), settings, scaling)}
+	if len(request.JoinAddrs) == 0 && d.cfg.JoinAddrs != nil {
+		request.JoinAddrs = d.cfg.JoinAddrs()
+	}
+	return request
+}
+
+var errNoAuthority = errors.New("this coordinator has no certificates, so no worker of another machine can join it")
+
+func (d *Driver) launchToken(l *volleyv1.Launch) (string, error) {
+	if d.cfg.CA == nil {
+		return "", errNoAuthority
+	}
+	token, err := d.cfg.CA.LaunchToken(l.GetId(), l.GetPool())
+	if err != nil {
+		return "", fmt.Errorf("make its token: %w", err)
+	}
+	return token.Text(), nil
+}
