@@ -62,6 +62,11 @@ var (
 	notifyWaitingDesc   = desc("notification_events_waiting", "Events that a receiver has yet to be told.", "receiver")
 	notifySentDesc      = desc("notifications_sent_total", "Messages that were delivered.", "receiver")
 	notifyFailedDesc    = desc("notifications_failed_total", "Messages that were given up.", "receiver")
+	poolMachinesDesc    = desc("pool_machines", "Machines of launches that have not ended.", "pool")
+	poolComingDesc      = desc("pool_machines_coming", "Those whose workers have yet to join.", "pool")
+	poolPausedDesc      = desc("pool_paused", "1 while a pool launches nothing, after failures.", "pool")
+	poolCostDesc        = desc("pool_cost_total", "What its machines have cost, in the currency of their prices.", "pool")
+	poolTimeDesc        = desc("pool_machine_seconds_total", "How long they have run.", "pool")
 	nodesDesc           = desc("nodes", "Nodes by state.", "state")
 	devicesDesc         = desc("devices", "GPUs by pool and state, without those of lost or departed nodes.", "pool", "state")
 	allocatedDesc       = desc("devices_given", "GPUs allocated to tasks; shares count as fractions.", "pool")
@@ -74,6 +79,7 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
 		lowSpaceDesc, gaveUpDesc, preemptedDesc, preemptedLostDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
 		quotaDesc, quotaUsedDesc, notifyWaitingDesc, notifySentDesc, notifyFailedDesc,
+		poolMachinesDesc, poolComingDesc, poolPausedDesc, poolCostDesc, poolTimeDesc,
 	}) {
 		to <- d
 	}
@@ -120,6 +126,13 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		counter(notifySentDesc, float64(r.GetSent()), r.GetReceiver().GetName())
 		counter(notifyFailedDesc, float64(r.GetFailed()), r.GetReceiver().GetName())
 	}
+	for pool, info := range t.launching {
+		gauge(poolMachinesDesc, float64(info.GetMachines()), pool)
+		gauge(poolComingDesc, float64(info.GetMachinesComing()), pool)
+		gauge(poolPausedDesc, boolMetric(info.GetPausedReason() != ""), pool)
+		counter(poolCostDesc, info.GetCost(), pool)
+		counter(poolTimeDesc, float64(info.GetMachineMs())/1000, pool)
+	}
 	for name, n := range t.nodes {
 		gauge(nodesDesc, float64(n), name)
 	}
@@ -159,6 +172,8 @@ type stateMetrics struct {
 	quotas  []*volleyv1.QuotaInfo
 
 	receivers []*volleyv1.ReceiverStatus
+	// launching has the pools with a provider.
+	launching map[string]*volleyv1.PoolInfo
 }
 
 type poolTally struct {
@@ -214,6 +229,11 @@ func nodeStatusLabel(w *state.Worker) string {
 
 // collect counts what is in the state. It runs in the engine's goroutine.
 func (t *stateMetrics) collect(st *state.State) {
+	t.launching = map[string]*volleyv1.PoolInfo{}
+	for _, p := range st.Launches().Pools() {
+		t.launching[p.GetPool()] = &volleyv1.PoolInfo{Pool: &volleyv1.Pool{Name: p.GetPool()}}
+		st.Launches().Describe(t.launching[p.GetPool()], time.Now().UnixMilli())
+	}
 	t.cluster, t.shares, t.quotas = st.ClusterID(), scheduler.ShareInfos(st), st.Quotas().List()
 	t.preempted, t.preemptedLostMS = st.Preemptions().Totals()
 	for _, b := range st.Outboxes().All() {
