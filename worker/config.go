@@ -116,6 +116,10 @@ type Config struct {
 	ImageBytes int64
 	// MountRoots are the absolute directories below which jobs may mount paths in their images. Default: none.
 	MountRoots []string
+	// InPod says that the worker's container is that of its tasks, which get all its variables. It takes only tasks
+	// with PodImage, as REPOSITORY@DIGEST, or if that is empty only those without an image.
+	InPod    bool
+	PodImage string
 	// Sandbox isolates tasks from the worker and from each other; see package sandbox. Only User,
 	// AllowMetadata and MaxProcesses are read. Default: tasks have the worker's privileges.
 	Sandbox *sandbox.Options

@@ -21,7 +21,7 @@ type imageKeeper struct {
 // hold starts to get the image of j, unless it has none, has it, or is getting it. A job whose image could
 // not be had tries again.
 func (k imageKeeper) hold(j *job) {
-	if j.Spec.GetContainer() == nil || k.sched.procs == nil || j.awaitsImage || j.image != nil && !j.image.Failed() {
+	if j.Spec.GetContainer() == nil || k.sched.procs == nil || k.sched.cfg.InPod || j.awaitsImage || j.image != nil && !j.image.Failed() {
 		return
 	}
 	j.image, j.awaitsImage = nil, true

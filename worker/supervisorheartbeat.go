@@ -67,6 +67,9 @@ func (hb *supervisorHeartbeat) imageSupport() *volleyv1.ImageSupport {
 	if hb.procs == nil {
 		return nil
 	}
+	if hb.cfg.InPod {
+		return &volleyv1.ImageSupport{IsPod: true, PodImage: hb.cfg.PodImage}
+	}
 	support := hb.procs.ImageSupport()
 	support.MountRoots = hb.cfg.MountRoots
 	return support

@@ -94,6 +94,10 @@ end. It exits when it is drained and at SIGHUP. --gossip and --http are off by d
 	f.StringVar(&o.token, "token", "", "join `token`, for the first start with --join")
 	f.StringVar(&o.tokenFile, "token-file", "", "`path` of a file whose first line is the join token, or - for standard input; unlike --token, it is in no list of processes")
 	f.StringVar(&o.launch.id, "launch", "", "`id` of the launch that the token is for; set by the pool that starts this worker")
+	f.Func("pod-image", "`image` of the pod that this worker is in, or empty for that of its pool; it takes no task with another; set by the pool", func(image string) error {
+		o.launch.inPod, o.launch.podImage = true, image
+		return nil
+	})
 	f.Var(&o.idleExit, "idle-exit", "exit after this time without tasks, as in 10m (default: never)")
 	f.Var(&o.lostExit, "lost-exit", "stop all tasks and exit after this time without a coordinator, also before joining (default: never; 5m with --launch)")
 	f.StringVar(&o.name, "name", "", "`name` of the node (default: the host name)")
@@ -333,6 +337,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	}
 	c := &worker.Config{
 		DataDir: o.data, Name: o.name, Orphan: o.orphan, Capacity: &volleyv1.Resources{Gpu: max(o.gpus, 0)}, Pool: o.pool, Zone: o.zone,
+		InPod: o.launch.inPod, PodImage: o.launch.podImage,
 		Launch: o.launch.id, IdleExit: time.Duration(o.idleExit), LostExit: time.Duration(o.lostExit),
 	}
 	if o.gpus != 0 {

@@ -34,7 +34,8 @@ const (
 
 // launchOptions are the flags with which a pool starts a worker.
 type launchOptions struct {
-	id string
+	id, podImage string
+	inPod        bool
 }
 
 // readTokenFile sets o.token from --token-file. It does not wait for the end of the input, which ssh may keep open.

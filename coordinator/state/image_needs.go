@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,8 @@ type imageNeeds struct {
 	// platforms are those of the image's variants, sources the paths that the job mounts. Both are sorted.
 	platforms, sources []string
 	gpus               bool
+	// reference is the image of the pods that can run the job. podRefusal says why none can.
+	reference, podRefusal string
 }
 
 // newImageNeeds returns nil for a job without an image.
@@ -33,19 +36,47 @@ func newImageNeeds(spec *volleyv1.JobSpec) *imageNeeds {
 			n.sources = append(n.sources, m.GetSource())
 		}
 	}
+	n.reference, n.podRefusal = imagespec.Reference(c.GetImage()), findPodRefusal(spec)
 	slices.Sort(n.platforms)
 	slices.Sort(n.sources)
 	return n
 }
 
+// findPodRefusal names what a job asks for that a worker without privileges cannot do inside the image.
+func findPodRefusal(spec *volleyv1.JobSpec) string {
+	c := spec.GetContainer()
+	// Every job of AWS Batch names a user: the image's, unless it has asked for another.
+	hasDefaultUser := spec.GetAws() != nil && slices.ContainsFunc(c.GetImage().GetVariants(), func(v *volleyv1.ImageVariant) bool {
+		return c.GetUser() == cmp.Or(v.GetUser(), "root")
+	})
+	switch {
+	case c.GetImage().GetRepository() == "":
+		return "can run only images from a registry: push the image to one"
+	case c.GetUser() != "" && !hasDefaultUser:
+		return "cannot change its user: remove image.user, and set runAsUser in the pool's pod template"
+	case c.GetReadOnly():
+		return "cannot make its files read-only: remove image.readOnly, and set readOnlyRootFilesystem in the pool's pod template"
+	case len(c.GetMounts()) > 0:
+		return "cannot mount: remove image.mounts, and add volumes to the pool's pod template"
+	}
+	return ""
+}
+
 // key is the same for needs that the same workers meet.
 func (n *imageNeeds) key() string {
-	return fmt.Sprintf("image %q %q %t", n.platforms, n.sources, n.gpus)
+	return fmt.Sprintf("image %q %q %t %s %t", n.platforms, n.sources, n.gpus, n.reference, n.podRefusal == "")
 }
 
 // areMetBy reports whether refusal is empty, without making a text: the scheduler asks for many workers.
+// Here and in refusal, a nil n is a job without an image.
 func (n *imageNeeds) areMetBy(h *volleyv1.Hello) bool {
 	support := h.GetImages()
+	if n == nil {
+		return support.GetPodImage() == ""
+	}
+	if support.GetIsPod() {
+		return n.podRefusal == "" && n.reference == support.GetPodImage()
+	}
 	return support != nil && support.GetRefusal() == "" && slices.Contains(n.platforms, h.GetPlatform()) &&
 		n.forbiddenSource(support) == "" && (!n.gpus || support.GetGpuRefusal() == "")
 }
@@ -54,6 +85,14 @@ func (n *imageNeeds) areMetBy(h *volleyv1.Hello) bool {
 // to do if the reason does not say it. The reason is empty if it can.
 func (n *imageNeeds) refusal(h *volleyv1.Hello) (reason, remedy string) {
 	support := h.GetImages()
+	switch {
+	case n.areMetBy(h):
+		return "", ""
+	case n != nil && n.podRefusal != "" && support.GetIsPod():
+		return n.podRefusal, ""
+	case n == nil || support.GetIsPod():
+		return "is a pod of another image", ""
+	}
 	source := n.forbiddenSource(support)
 	switch {
 	case support.GetRefusal() != "":

@@ -104,7 +104,7 @@ func (p *Place) namedOrChosenPool() string { return cmp.Or(p.chosenPool, p.nodes
 
 // Matches reports whether the worker may run the tasks.
 func (p *Place) Matches(w *Worker) bool {
-	return p.names(w) && !p.isTooOld(w) && (p.image == nil || p.image.areMetBy(w.Hello))
+	return p.names(w) && !p.isTooOld(w) && p.image.areMetBy(w.Hello)
 }
 
 // MayMatch is Matches, also for a PlannedWorker of which nobody knows yet which images it runs.
@@ -117,18 +117,16 @@ func (p *Place) MayMatch(w *Worker) bool {
 
 // RefusesImage reports whether ImageRefusal has a reason, without making a text.
 func (p *Place) RefusesImage(w *Worker) bool {
-	return p.image != nil && p.names(w) && !p.isTooOld(w) && !p.image.areMetBy(w.Hello)
+	return !p.image.areMetBy(w.Hello) && p.names(w) && !p.isTooOld(w)
 }
 
 // ImageRefusal says why the job's image alone keeps the worker from running the tasks, beginning with the
 // worker's name, or returns "". remedy is empty if the reason is the worker's own, which includes one.
 func (p *Place) ImageRefusal(w *Worker) (reason, remedy string) {
-	if p.image == nil || !p.names(w) || p.isTooOld(w) {
+	if !p.RefusesImage(w) {
 		return "", ""
 	}
-	if reason, remedy = p.image.refusal(w.Hello); reason == "" {
-		return "", ""
-	}
+	reason, remedy = p.image.refusal(w.Hello)
 	return w.Name() + " " + reason, remedy
 }
 

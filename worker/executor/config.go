@@ -75,6 +75,7 @@ type Config struct {
 	BlockCache     int64
 	ImageBytes     int64
 	MountRoots     []string
+	InPod          bool
 
 	// ArchiveOutput copies the output of tasks to Store, once in ArchiveEvery (0: the default of package logs).
 	ArchiveOutput bool

@@ -56,11 +56,24 @@ func BaseEnv() []string {
 	return env
 }
 
+// podEnv returns the variables of the worker's container, which are those of image and pod, with `volley` on the PATH.
+func podEnv() []string {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "VOLLEY_") })
+	if os.Getenv("HOME") == "/" { // what runtimes give to a user whom the image does not know
+		env = append(env, "HOME=/tmp")
+	}
+	if program, err := os.Executable(); err == nil {
+		env = append(env, "PATH="+cmp.Or(os.Getenv("PATH"), defaultPath)+":"+filepath.Dir(program))
+	}
+	return env
+}
+
 // Prepared is what the tasks of a job share, computed once. It is immutable, except for its atomic fields.
 type Prepared struct {
 	// startSubdir is where tasks start in their own directory; empty: at its top. The paths of inputs,
 	// checkpointDir and project are relative to that top.
 	startSubdir string
+	podDir      string            // Container.directory, if the worker is in the image itself
 	uv          *uvproject.Copies // nil: tasks share no environment of uv
 
 	err       error // every task fails with it
@@ -256,13 +269,14 @@ func (p *Prepared) setParamNames(names []string) {
 type workerEnv struct {
 	base           []string // see BaseEnv
 	useBaseOfJobs  bool
+	inPod          bool
 	assignsGPUs    bool // the worker knows its GPUs, and names them to tasks
 	node, identity string
 }
 
 func newWorkerEnv(cfg *Config, identity string) *workerEnv {
 	return &workerEnv{
-		base: BaseEnv(), useBaseOfJobs: cfg.UseBaseEnvOfJobs, assignsGPUs: cfg.Devices.Monitor() != nil,
+		base: BaseEnv(), inPod: cfg.InPod, useBaseOfJobs: cfg.UseBaseEnvOfJobs, assignsGPUs: cfg.Devices.Monitor() != nil,
 		node: "VOLLEY_NODE=" + cfg.Name, identity: workerVariable + "=" + identity,
 	}
 }
@@ -277,7 +291,12 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 	if worker.useBaseOfJobs && len(spec.GetBaseEnv()) > 0 {
 		base = spec.GetBaseEnv()
 	}
-	if c := spec.GetContainer(); c != nil {
+	if c := spec.GetContainer(); worker.inPod {
+		base, p.entrypoint, p.podDir = podEnv(), c.GetEntrypoint(), c.GetDirectory()
+		if worker.assignsGPUs {
+			base = withoutGPUChoice(base, p.gpusByNumber)
+		}
+	} else if c != nil {
 		imageEnv := imagespec.Variant(c.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetEnv()
 		if worker.assignsGPUs {
 			imageEnv = withoutGPUChoice(imageEnv, p.gpusByNumber)

@@ -525,7 +525,8 @@ func (s *Slot) buildCommand(c *execution) error {
 			return err
 		}
 	}
-	program, err := b.program(&s.p.preparer.lookup, c.dir)
+	startDir := cmp.Or(p.podDir, c.dir)
+	program, err := b.program(&s.p.preparer.lookup, startDir)
 	if err != nil {
 		return err
 	}
@@ -533,7 +534,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		Path:    program,
 		Args:    b.args,
 		Env:     b.env.Env(),
-		Dir:     c.dir,
+		Dir:     startDir,
 		Limits:  limits,
 		Timeout: p.timeout,
 

@@ -143,7 +143,7 @@ func (t *launchTracker) callStart(r *round) {
 		case errors.Is(err, provider.ErrNoCapacity):
 			f.health.noteRefusal(t.offerName(), err.Error(), now)
 		case errors.Is(err, provider.ErrSettings):
-			f.health.noteFailure(t.offerName(), f.offers, err.Error(), true, now)
+			t.noteFailure(err.Error(), true, now)
 		}
 	})
 }
@@ -180,10 +180,19 @@ func (t *launchTracker) failBoot(r *round, reason string) *journalv1.LaunchChang
 
 func (t *launchTracker) failLaunch(r *round, reason string) *journalv1.LaunchChange {
 	if !t.isJudged && !t.isInherited {
-		t.fleet.health.noteFailure(t.offerName(), t.fleet.offers, reason, false, r.now)
+		t.noteFailure(reason, false, r.now)
 	}
 	t.isJudged = true
 	return &journalv1.LaunchChange{State: launchEnding, Reason: reason, Failed: true, MachinesGone: t.isGone()}
+}
+
+// noteFailure does not let one job pause the pool: neither by its image, nor by tasks that get a pod killed.
+func (t *launchTracker) noteFailure(reason string, isOfSettings bool, now time.Time) {
+	if l := t.launch; l.Image != "" || l.GetOffer().GetFixedImage() && l.JoinedAt != 0 {
+		t.fleet.health.noteRefusal(cmp.Or(l.Image, t.offerName()), reason, now)
+	} else {
+		t.fleet.health.noteFailure(t.offerName(), t.fleet.offers, reason, isOfSettings, now)
+	}
 }
 
 func (t *launchTracker) noteSuccess(now time.Time) {

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -80,7 +81,9 @@ func newBid(p *poolPlan, need *scheduler.Need, runsIn string) *bid {
 	return b
 }
 
-func launchImageOf(spec *volleyv1.JobSpec) string { return spec.GetContainer().GetImage().GetName() }
+func launchImageOf(spec *volleyv1.JobSpec) string {
+	return imagespec.Reference(spec.GetContainer().GetImage())
+}
 
 // isForMinimum reports whether the machines are for no job.
 func (b *bid) isForMinimum() bool { return b.need.Job.ID == 0 }
@@ -363,7 +366,7 @@ func (b *bid) findObstacle(o *option) (_ volleyv1.MachineCause, lacksRoom bool) 
 	p, offer := b.pool, o.kind.offer
 	paidTime := min(max(leastPaidTime, p.bootTime+time.Duration(b.need.Job.TimeNeeded())*time.Millisecond+stoppingTime), 24*time.Hour)
 	switch {
-	case o.kind.isRefused:
+	case o.kind.isRefused, b.pool.Refused[b.image] != "":
 		return causeRefused, false
 	case offer.GetMaxMachines() > 0 && o.kind.machines+o.machines > int64(offer.GetMaxMachines()):
 		// A host that is away explains more than those that are in use.
@@ -500,7 +503,7 @@ func (b *bid) describeCause() string {
 		if i := slices.IndexFunc(p.kinds, func(k *machineKind) bool { return k.isRefused }); !kind.isRefused && i >= 0 {
 			kind = p.kinds[i]
 		}
-		return fmt.Sprintf("was refused %s: %s", kind.offer.GetName(), kind.refusal)
+		return fmt.Sprintf("was refused %s: %s", kind.offer.GetName(), cmp.Or(p.Refused[b.image], kind.refusal))
 	case causeOverBudget:
 		return fmt.Sprintf("has spent %.2f of its budget of %.2f a day, which leaves too little for a machine at %.2f an hour", p.CostLastDay, p.Settings.GetScaling().GetBudgetPerDay(), b.culprit.offer.GetPricePerHour())
 	case causePaused:

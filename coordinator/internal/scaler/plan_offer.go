@@ -44,7 +44,7 @@ func (k *machineKind) predictWorker(need *scheduler.Need) (w *state.Worker, isGu
 	if shape.GPU > 0 {
 		cached = &k.withGPUs
 	}
-	if *cached != nil {
+	if *cached != nil && !k.offer.GetFixedImage() {
 		return *cached, false
 	}
 	offer, asked := k.offer, k.pool.Settings.GetProvider().GetSize()
@@ -54,7 +54,9 @@ func (k *machineKind) predictWorker(need *scheduler.Need) (w *state.Worker, isGu
 		Name: offer.GetName(), Pool: k.pool.Settings.GetName(), Zone: cmp.Or(k.pool.zone, offer.GetZone(), sample.GetZone(), sample.GetMachine().GetZone()),
 		Labels: slices.Concat(k.pool.labels, sample.GetLabels()), KnowsRecords: true, KnowsGpuNumbers: true, KnowsAwsJobs: true, KnowsFormat8: true,
 	}
-	if !offer.GetFixedImage() {
+	if offer.GetFixedImage() {
+		hello.Images = &volleyv1.ImageSupport{IsPod: true, PodImage: launchImageOf(need.Job.Spec)}
+	} else {
 		hello.Images, hello.Platform = sample.GetImages(), sample.GetPlatform()
 	}
 	if sample != nil && !offer.GetResizable() {

@@ -28,7 +28,7 @@ type PoolInput struct {
 	OffersError string
 	// Launches are those that have not ended and the latest that have, in any order.
 	Launches []*volleyv1.Launch
-	// Refused has the provider's words for each offer that must not be tried now, by name.
+	// Refused has the provider's words for each offer or Launch.image that must not be tried now, by name.
 	Refused      map[string]string
 	PausedReason string
 	// CostLastDay is what its machines have cost in the 24 hours before Now.

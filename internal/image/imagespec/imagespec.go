@@ -48,6 +48,14 @@ func Platforms(img *volleyv1.Image) []string {
 	return list
 }
 
+// Reference returns REPOSITORY@DIGEST, by which a container runtime pulls exactly this image; "" if no registry has it.
+func Reference(img *volleyv1.Image) string {
+	if img.GetRepository() == "" {
+		return ""
+	}
+	return img.GetRepository() + "@" + img.GetDigest()
+}
+
 // ID returns NodeImage.id, the name of the unpacked files of a variant.
 func ID(v *volleyv1.ImageVariant) string {
 	h := sha256.New()

@@ -625,7 +625,11 @@ type ImageSupport struct {
 	// The directories of the node below which jobs may mount paths.
 	MountRoots []string `protobuf:"bytes,2,rep,name=mount_roots,json=mountRoots,proto3" json:"mount_roots,omitempty"`
 	// Why tasks in images cannot have its GPUs. Empty: they can, or it has none.
-	GpuRefusal    string `protobuf:"bytes,3,opt,name=gpu_refusal,json=gpuRefusal,proto3" json:"gpu_refusal,omitempty"`
+	GpuRefusal string `protobuf:"bytes,3,opt,name=gpu_refusal,json=gpuRefusal,proto3" json:"gpu_refusal,omitempty"`
+	// The node is a pod. It runs only tasks whose image is pod_image, as
+	// REPOSITORY@DIGEST; if that is empty, only tasks without an image.
+	IsPod         bool   `protobuf:"varint,330,opt,name=is_pod,json=isPod,proto3" json:"is_pod,omitempty"`
+	PodImage      string `protobuf:"bytes,331,opt,name=pod_image,json=podImage,proto3" json:"pod_image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -677,6 +681,20 @@ func (x *ImageSupport) GetMountRoots() []string {
 func (x *ImageSupport) GetGpuRefusal() string {
 	if x != nil {
 		return x.GpuRefusal
+	}
+	return ""
+}
+
+func (x *ImageSupport) GetIsPod() bool {
+	if x != nil {
+		return x.IsPod
+	}
+	return false
+}
+
+func (x *ImageSupport) GetPodImage() string {
+	if x != nil {
+		return x.PodImage
 	}
 	return ""
 }
@@ -988,13 +1006,15 @@ const file_volley_v1_image_proto_rawDesc = "" +
 	"\aused_at\x18\t \x01(\x03R\x06usedAt\x12\x15\n" +
 	"\x06in_use\x18\n" +
 	" \x01(\bR\x05inUse\x12\x14\n" +
-	"\x05error\x18\v \x01(\tR\x05error\"j\n" +
+	"\x05error\x18\v \x01(\tR\x05error\"\xac\x01\n" +
 	"\fImageSupport\x12\x18\n" +
 	"\arefusal\x18\x01 \x01(\tR\arefusal\x12\x1f\n" +
 	"\vmount_roots\x18\x02 \x03(\tR\n" +
 	"mountRoots\x12\x1f\n" +
 	"\vgpu_refusal\x18\x03 \x01(\tR\n" +
-	"gpuRefusal\"W\n" +
+	"gpuRefusal\x12\x1c\n" +
+	"\x06is_pod\x18\xca\x02 \x01(\bB\x04\x80\xd3\x18\bR\x05isPod\x12\"\n" +
+	"\tpod_image\x18\xcb\x02 \x01(\tB\x04\x80\xd3\x18\bR\bpodImage\"W\n" +
 	"\n" +
 	"NodeImages\x12,\n" +
 	"\x06images\x18\x01 \x03(\v2\x14.volley.v1.NodeImageR\x06images\x12\x1b\n" +
