@@ -110,6 +110,18 @@ func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 	j.reclaimed.Add(i)
 }
 
+// applyMachineLife charges an interrupted attempt that had nearly all the time of its launch, which may be nil. Else
+// machines would be started for the task for ever.
+func applyMachineLife(launch *volleyv1.Launch, w *Worker, e *attemptEnd) {
+	life := launch.GetOffer().GetMaxRuntimeMs()
+	usable := life - w.Machine().GetStoppingMs() - (launch.GetJoinedAt() - launch.GetStartedAt())
+	if life > 0 && int64(e.durationUS/1000) >= usable/10*9 {
+		e.uncharged, e.drained = false, false
+		e.status = "The task takes longer than a machine of pool " + launch.GetPool() + " lives"
+		e.detail = "give the pool a longer --time, or the job a `checkpoint`"
+	}
+}
+
 // applyRequeue sets the status of an attempt of task i that asked to be requeued.
 func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 	if e.outcome != volleyv1.Outcome_OUTCOME_REQUEUED || e.status != "" {

@@ -31,6 +31,7 @@ type resultRecorder struct {
 	workers   *workerTable
 	leases    *leaseTable
 	lifecycle *jobLifecycle
+	launches  *LaunchTable
 }
 
 // recordReport records the results, starts and checkpoints that a worker reports. Tasks that
@@ -512,10 +513,14 @@ func (rr *resultRecorder) endInterrupted(j *Job, l *Lease, w *Worker, started *s
 		j.lostRuns++
 		_, r := j.recordOf(i)
 		start := j.Created + r.start()
-		rr.finishAttempt(j, l, w, i, &attemptEnd{
+		e := &attemptEnd{
 			start: start, durationUS: uint64(max(rr.step.now-start-min(ago(i), rr.step.now), 0)) * 1000, outcome: volleyv1.Outcome_OUTCOME_FAILED,
 			exit: noExit, metric: math.NaN(), uncharged: true, drained: moved, hostLost: true,
-		})
+		}
+		if r.attempt > 1 && j.Spec.GetCheckpoint() == nil { // the first may have begun a little late
+			applyMachineLife(rr.launches.byID[w.Hello.GetLaunchId()], w, e)
+		}
+		rr.finishAttempt(j, l, w, i, e)
 	}
 }
 

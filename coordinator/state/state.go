@@ -109,7 +109,7 @@ func New() *State {
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
 	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, pools: &s.pools, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
-	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
+	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, launches: &s.launches, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	s.points = pointJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.flows = flowJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}

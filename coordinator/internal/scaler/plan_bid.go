@@ -335,7 +335,7 @@ func (b *bid) fitOption(o *option, wanted uint64) {
 			usual = int64(state.WholeDevice / shape.Share)
 		}
 		allowed := max((p.most.cpuMilli-p.total.cpuMilli)/(tasks*shape.CPUMilli), 1)
-		if p.Settings.GetProvider().GetSize().GetCpuMilli() == 0 {
+		if shape.GPU > 0 || p.Settings.GetProvider().GetSize().GetCpuMilli() == 0 {
 			o.slots = min(o.slots, wanted, uint64(allowed), max(uint64(usual), b.slotsPerMachine(wanted)))
 		}
 		o.cpuMilli = b.sizeOf(o).GetCpuMilli()

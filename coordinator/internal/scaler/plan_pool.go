@@ -128,7 +128,9 @@ func (p *poolPlan) observeLaunch(launch *volleyv1.Launch) *plannedLaunch {
 	offer := launch.GetOffer()
 	l := &plannedLaunch{Launch: launch, cpuMilli: offer.GetSize().GetCpuMilli(), isEnding: launch.GetState() == volleyv1.LaunchState_LAUNCH_STATE_ENDING}
 	l.launchMemory = cmp.Or(p.memory.launches[l.GetId()], &launchMemory{neededAt: p.now, requestedAt: l.GetRequestedAt(), meantFor: p.memory.lastMeantFor[offer.GetName()]})
-	p.memory.launches[l.GetId()], p.memory.usedAt = l.launchMemory, p.now
+	if !l.isEnding {
+		p.memory.launches[l.GetId()], p.memory.usedAt = l.launchMemory, p.now
+	}
 	var slotChanges uint64
 	for _, id := range l.GetNodeIds() {
 		w := p.state.WorkerByNode(id)

@@ -36,7 +36,7 @@ func slurmOffers() []*volleyv1.Offer {
 func atMost(machines uint32) *volleyv1.Scaling { return &volleyv1.Scaling{MaxMachines: &machines} }
 
 func multiNodeSpec(nodes uint32) *volleyv1.JobSpec {
-	return &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: nodes}}
+	return &volleyv1.JobSpec{Run: "work", MultiNode: &volleyv1.MultiNode{Nodes: nodes}}
 }
 
 func TestPlanForEmptyPool(t *testing.T) {
@@ -244,6 +244,23 @@ func TestPlanReplacesMachinesThatEnd(t *testing.T) {
 	w.want("m")
 	w.join(2, &volleyv1.Hello{Machine: &volleyv1.Machine{Going: true}})
 	w.want("m")
+}
+
+func TestPlanEndsWithTaskThatOutlastsMachines(t *testing.T) {
+	t.Parallel()
+	w := newPlanWorld(t, nil, slurmOffers()...)
+	w.submit(1, nil)
+	for n, node := range []string{"l1", "l2"} {
+		w.want("cpu:1/0/0")
+		w.join(n+1, &volleyv1.Hello{Machine: &volleyv1.Machine{LeftMs: planHour}})
+		w.want("")
+		w.report(node, &volleyv1.LeaseReport{Started: []uint64{0, 1}})
+		w.wait(59 * time.Minute)
+		w.report(node, &volleyv1.LeaseReport{Preempted: []uint64{0, 1}, Moved: []uint64{0, 1}})
+		w.endLaunch(node)
+	}
+	w.want("")
+	w.wantWhy(1, "has failed", "longer than a machine of pool p lives")
 }
 
 func TestPlanKeepsMinimum(t *testing.T) {

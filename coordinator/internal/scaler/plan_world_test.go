@@ -52,7 +52,8 @@ func (w *planWorld) apply(e *journalv1.Entry) state.Result {
 func (w *planWorld) submit(size uint64, spec *volleyv1.JobSpec, after ...*journalv1.Depend) {
 	w.tb.Helper()
 	spec = cmp.Or(spec, &volleyv1.JobSpec{})
-	w.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: size > 1, Spec: spec, User: "ann", DependsOn: after}}})
+	spec.Name = "j"
+	w.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: size > 1 && spec.MultiNode == nil, Spec: spec, User: "ann", DependsOn: after}}})
 }
 
 func (w *planWorld) wait(d time.Duration) { w.Now = w.Now.Add(d) }
