@@ -77,7 +77,7 @@ func newBid(p *poolPlan, need *scheduler.Need, runsIn string) *bid {
 	p.memory.usedAt = p.now
 	j := need.Job
 	b := &bid{pool: p, need: need, runsIn: runsIn, image: launchImageOf(j.Spec)}
-	b.avoidsGPUs = b.prefersPlainNodes() && p.state.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
+	b.avoidsGPUs = b.prefersPlainNodes() && j.MultiNode() == nil && p.state.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
 	return b
 }
 
@@ -90,8 +90,8 @@ func (b *bid) isForMinimum() bool { return b.need.Job.ID == 0 }
 
 // prefersPlainNodes reports whether the tasks stay off nodes with GPUs once there is another node for them.
 func (b *bid) prefersPlainNodes() bool {
-	j := b.need.Job
-	return !b.isForMinimum() && j.Shape.GPU == 0 && j.MultiNode() == nil && !b.pool.state.Queue(j.Spec.GetQueue()).GetCpuOnGpuNodes()
+	shape, _ := b.need.Shape()
+	return !b.isForMinimum() && shape.GPU == 0 && !b.pool.state.Queue(b.need.Job.Spec.GetQueue()).GetCpuOnGpuNodes()
 }
 
 func (b *bid) outlives(offer *volleyv1.Offer) bool {
@@ -280,7 +280,8 @@ func (b *bid) findOptions(wanted uint64) []option {
 		default:
 			b.fitOption(&o, wanted)
 			options = append(options, o)
-			avoidsGPUs = avoidsGPUs || prefersPlain && !w.HasDevices() && !isGuess && !kind.isRefused
+			isEnough := j.MultiNode() == nil || kind.offer.GetMaxMachines() == 0
+			avoidsGPUs = avoidsGPUs || prefersPlain && isEnough && !w.HasDevices() && !isGuess && !kind.isRefused
 		}
 	}
 	p.options = options
