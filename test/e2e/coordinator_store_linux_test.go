@@ -99,9 +99,16 @@ func TestCoordinatorStoreAnswersWithoutWorkers(t *testing.T) {
 	waittest.UntilContext(ctx, t, "the checkpoints of job 1 to go", func() bool { return f.countFiles("c/objects/lines/*/1") == 0 })
 	checkAnswers("removed")
 
+	worker = f.startStorelessWorker(c.addr, "later")
+	f.wantRun(1, "run relay.yaml", "leg 3")
+	worker.stop(t)
+	f.wantRun(0, "checkpoint pin 5 2 --store c/objects")
 	f.wantRun(0, "rm --all")
 	restart()
-	waittest.UntilContext(ctx, t, "all to go", func() bool { return f.countFiles("c/objects/lines/*")+f.countFiles("c/objects/output/*") == 0 })
+	waittest.UntilContext(ctx, t, "all to go", func() bool { return f.countFiles("c/objects/lines/*/[^5]")+f.countFiles("c/objects/output/*") == 0 })
+	if f.countFiles("c/objects/lines/*/5/0/head") != 1 {
+		t.Error("the pinned checkpoint is gone")
+	}
 }
 
 func TestStateDirectoryIsSharedWithOtherWorkers(t *testing.T) {
