@@ -159,11 +159,16 @@ leader adds it to the cluster at its first start.`,
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
 	f.StringVar(&o.name, "name", "", "`name` of this coordinator (default: the host name)")
 	f.StringVar(&o.join, "join", "", "`addresses` of coordinators, separated by commas (required)")
-	f.StringVar(&o.token, "token", "", "join `token` (required)")
+	f.StringVar(&o.token, "token", "", "join `token`; - reads it from stdin (required)")
 	return c
 }
 
-func joinCluster(ctx context.Context, a *app, o enrolOptions) error {
+func joinCluster(ctx context.Context, a *app, o enrolOptions) (err error) {
+	if o.token == "-" {
+		if o.token, err = readToken(a.in); err != nil {
+			return err
+		}
+	}
 	switch {
 	case o.join == "":
 		return usagef("--join is missing: give the address of a coordinator of the cluster")

@@ -100,7 +100,7 @@ func newRootCommand(a *app) *cobra.Command {
 	add("server", newNodeCommand(a), newGPUCommand(a), newQueueCommand(a), newPoolCommand(a), newShareCommand(a), newQuotaCommand(a), newClusterCommand(a), newImageCommand(a), newLimitCommand(a), newNotifyCommand(a), newDoctorCommand(a), newCoordinatorCommand(a), newWorkerCommand(a), newDevCommand(a), newBenchCommand(a))
 	add("access", newLoginCommand(a), newContextCommand(a), newTokenCommand(a), newIdentityCommand(a), newAuditCommand(a), newAwsCommand(a))
 	add("", newVersionCommand(a))
-	root.AddCommand(jobfileTopic())
+	root.AddCommand(jobfileTopic(), newKubernetesSecretCommand(a))
 	root.SetHelpCommand(helpCommand())
 	root.SuggestionsMinimumDistance = 2
 	return root

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/command"
 	"github.com/volley-batch/volley/coordinator/internal/provider/ec2"
+	"github.com/volley-batch/volley/coordinator/internal/provider/kubernetes"
 	"github.com/volley-batch/volley/coordinator/internal/provider/pilot"
 	"github.com/volley-batch/volley/coordinator/internal/provider/ssh"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -29,6 +30,8 @@ func newProvider(cfg provider.Config) (provider.Provider, error) {
 		return ssh.New(cfg)
 	case *volleyv1.Provider_Slurm, *volleyv1.Provider_Pbs:
 		return pilot.New(cfg)
+	case *volleyv1.Provider_Kubernetes:
+		return kubernetes.New(cfg)
 	case *volleyv1.Provider_Ec2:
 		return ec2.New(cfg)
 	case *volleyv1.Provider_Command:

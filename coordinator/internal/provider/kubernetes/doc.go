@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package kubernetes starts workers as pods. It needs to create, list and delete pods, and to create Secrets, in one
+// namespace.
+//
+// A pod's name follows from its launch, so it cannot be made twice. The Secret with its token is made after it and is
+// owned by it: the pod waits for it, and Kubernetes removes it with the pod. Pods are never restarted.
+//
+// A pod is merged from defaults that pass the "restricted" Pod Security level, the user's template, and what makes it
+// a worker. If its image is not Volley's, an init container copies the program in.
+package kubernetes

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package kubernetes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
+)
+
+// pod is what is read of one.
+type pod struct {
+	Metadata struct {
+		Name, UID string
+		Labels    map[string]string
+	}
+	Spec   struct{ NodeName string }
+	Status struct {
+		cause
+		Phase      string
+		Conditions []struct {
+			cause
+			Type, Status string
+		}
+		InitContainerStatuses, ContainerStatuses []struct {
+			Name  string
+			State struct{ Waiting, Terminated cause }
+		}
+	}
+}
+
+type cause struct {
+	Reason, Message string
+	ExitCode        int
+}
+
+func (c cause) describe() string {
+	if c.ExitCode != 0 {
+		c.Reason += fmt.Sprintf(" (exit code %d)", c.ExitCode)
+	}
+	return strings.TrimSuffix(c.Reason+": "+shell.LastLines(c.Message), ": ")
+}
+
+// isHopeless reports whether a container waits for something that a user has to correct.
+func (c cause) isHopeless() bool {
+	return slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"}, c.Reason) &&
+		!strings.Contains(c.Message, "pull QPS exceeded") // the kubelet's own limit, when many pods start together
+}
+
+func (p pod) findPhase() (provider.Phase, string) {
+	// An eviction says more than the exit code that follows from it.
+	reason, hasEnded := p.Status.describe(), p.Status.Phase == "Failed" || p.Status.Phase == "Succeeded"
+	for _, c := range p.Status.Conditions {
+		if c.Type == "DisruptionTarget" && c.Status == "True" || c.Type == "PodScheduled" && c.Status == "False" {
+			reason = cmp.Or(reason, c.describe())
+		}
+	}
+	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		switch end := c.State.Terminated; {
+		case c.State.Waiting.isHopeless():
+			return provider.Ended, c.State.Waiting.describe()
+		case c.Name == workerContainer && end.Reason != "", hasEnded && end.ExitCode != 0: // a sidecar may keep the pod running
+			return provider.Ended, cmp.Or(reason, end.describe())
+		}
+	}
+	switch {
+	case hasEnded:
+		return provider.Ended, reason
+	case p.Spec.NodeName == "":
+		return provider.Queued, reason
+	}
+	return provider.Started, reason
+}
+
+// launchStatus is that of a pod that has ended, or else of one that is queued.
+func launchStatus(id string, pods []pod) provider.Status {
+	status := provider.Status{LaunchID: id, ProviderID: pods[0].Metadata.Name, Phase: provider.Started}
+	for _, p := range pods {
+		if phase, reason := p.findPhase(); status.Phase == provider.Started || phase == provider.Ended {
+			status.Phase, status.Reason = phase, reason
+		}
+	}
+	return status
+}
