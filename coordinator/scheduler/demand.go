@@ -30,7 +30,6 @@ type needKey struct {
 	class                      state.ClassKey
 	timeNeeded, deadlineMinute int64
 	hasLimits                  bool
-	imageDigest                string
 	multiNodeJob               uint64
 }
 
@@ -68,7 +67,6 @@ func FindDemand(s *state.State, now int64) *Demand {
 
 func (d *Demand) keyOf(j *state.Job) needKey {
 	key := needKey{class: j.Class(), timeNeeded: j.TimeNeeded(), deadlineMinute: deadlineOf(d.s, j) / 60_000, hasLimits: len(j.Spec.GetLimits()) > 0}
-	key.imageDigest = j.Spec.GetContainer().GetImage().GetDigest()
 	if j.MultiNode() != nil {
 		key.multiNodeJob = j.ID
 	}

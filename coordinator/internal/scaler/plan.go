@@ -63,7 +63,7 @@ func serveNeed(demand *scheduler.Demand, need *scheduler.Need, bids []*bid) (wai
 		}
 	}
 	for _, b := range bids {
-		if wait := b.describe(); wait != nil {
+		if wait := describeBid(b); wait != nil {
 			waits = append(waits, wait)
 		}
 	}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scaler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	causeNone          = volleyv1.MachineCause_MACHINE_CAUSE_UNSPECIFIED
+	causeComing        = volleyv1.MachineCause_MACHINE_CAUSE_COMING
+	causeNotNeeded     = volleyv1.MachineCause_MACHINE_CAUSE_NOT_NEEDED
+	causeAtMaximum     = volleyv1.MachineCause_MACHINE_CAUSE_AT_MAXIMUM
+	causeAwaitsSpot    = volleyv1.MachineCause_MACHINE_CAUSE_AWAITS_SPOT
+	causeRefused       = volleyv1.MachineCause_MACHINE_CAUSE_REFUSED
+	causeOverBudget    = volleyv1.MachineCause_MACHINE_CAUSE_OVER_BUDGET
+	causePaused        = volleyv1.MachineCause_MACHINE_CAUSE_PAUSED
+	causeMaximumTooLow = volleyv1.MachineCause_MACHINE_CAUSE_MAXIMUM_TOO_LOW
+	causeTaskTooLong   = volleyv1.MachineCause_MACHINE_CAUSE_TASK_TOO_LONG
+	causeNoOfferFits   = volleyv1.MachineCause_MACHINE_CAUSE_NO_OFFER_FITS
+)
+
+// describeBid says what the pool does for the need; nil: it was not asked for a machine.
+func describeBid(b *bid) *volleyv1.MachineWait {
+	wait := &volleyv1.MachineWait{Pool: b.pool.Settings.GetName(), Cause: b.cause}
+	switch {
+	case len(b.coming) > 0:
+		wait.Cause, wait.Text = causeComing, describeComing(b)
+		if b.cause > causeNotNeeded && b.cause <= causePaused {
+			wait.Text += ", and " + describeCause(b)
+		}
+	case b.cause == causeNone:
+		return nil
+	default:
+		wait.Text = describeCause(b)
+	}
+	return wait
+}
+
+func describeComing(b *bid) string {
+	p, first, machines := b.pool, b.coming[0], 0
+	for _, l := range b.coming {
+		machines += int(l.GetMachines())
+	}
+	text := fmt.Sprintf("is starting %s (%s", render.Plural(machines, "machine"), first.GetOffer().GetName())
+	startsAt := cmp.Or(first.GetStartedAt(), p.now)
+	if first.GetState() == volleyv1.LaunchState_LAUNCH_STATE_QUEUED {
+		text, startsAt = text+", queued as "+first.GetProviderId(), first.GetExpectedAt()
+	}
+	if first.GetReason() != "" {
+		text += ": " + first.GetReason()
+	}
+	if wait := time.Duration(startsAt-p.now)*time.Millisecond + p.bootTime; wait >= time.Second {
+		text += "; expected in " + render.Duration(wait.Round(time.Second))
+	}
+	return text + ")"
+}
+
+func describeCause(b *bid) string {
+	p := b.pool
+	maximum := render.Plural(p.most.machines, "machine")
+	if cpus := p.Settings.GetScaling().GetMaxCpus(); cpus > 0 {
+		maximum += " or " + render.Plural(int(cpus), "CPU")
+	}
+	switch b.cause {
+	case causeComing:
+		return "is about to start a machine"
+	case causeNotNeeded:
+		return "starts no machine, since the tasks will have started before it could"
+	case causeAtMaximum:
+		if b.culprit.offer.GetMaxMachines() > 0 && p.total.machines < p.most.machines {
+			return "has no other machine that fits"
+		}
+		return "is at its maximum of " + maximum
+	case causeAwaitsSpot:
+		return "waits for a Spot machine, and starts one on demand in time for the deadline"
+	case causeRefused:
+		if b.culprit == nil {
+			return "cannot reach its provider: " + p.OffersError
+		}
+		kind := b.culprit
+		if i := slices.IndexFunc(p.kinds, func(k *machineKind) bool { return k.isRefused }); !kind.isRefused && i >= 0 {
+			kind = p.kinds[i]
+		}
+		return fmt.Sprintf("was refused %s: %s", kind.offer.GetName(), cmp.Or(p.Refused[b.image], kind.refusal))
+	case causeOverBudget:
+		return fmt.Sprintf("has spent %.2f of its budget of %.2f a day, which leaves too little for a machine at %.2f an hour", p.CostLastDay, p.Settings.GetScaling().GetBudgetPerDay(), b.culprit.offer.GetPricePerHour())
+	case causePaused:
+		return "is paused: " + p.PausedReason
+	case causeMaximumTooLow:
+		return fmt.Sprintf("cannot hold %d × %s with at most %s", b.need.LeastSlots(), b.need, maximum)
+	case causeTaskTooLong:
+		return fmt.Sprintf("has machines for %s, less %s to start and stop, and a task takes %s", render.Duration(time.Duration(b.culprit.offer.GetMaxRuntimeMs())*time.Millisecond),
+			unusableTime, render.Duration(time.Duration(b.need.Job.TimeNeeded())*time.Millisecond))
+	default:
+		return describeMisfit(b)
+	}
+}
+
+func describeMisfit(b *bid) string {
+	if kind := b.culprit; kind != nil {
+		w, _ := kind.predictWorker(b.need)
+		if reason, _ := b.need.Job.Place.ImageRefusal(w); reason != "" {
+			return "has no machine for its image: " + reason
+		}
+		if b.need.Job.Place.MayMatch(w) {
+			return fmt.Sprintf("has started machines for it %d times, and they took none of its tasks, which need %s", maxVainRounds, b.need)
+		}
+	}
+	if b.avoidsGPUs {
+		return "has no machine without GPUs for " + b.need.String()
+	}
+	return "has no machine for " + b.need.String()
+}
