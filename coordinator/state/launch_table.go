@@ -20,7 +20,7 @@ const keptLaunches = 50
 // LaunchEffect says that a launch has changed, or a pool with a provider.
 type LaunchEffect struct {
 	Pool string
-	// Resumed: the pool was told to try again.
+	// Resumed: the pool was told to try again, or has another provider.
 	Resumed bool
 }
 
@@ -76,11 +76,12 @@ func (t *LaunchTable) poolChanged(pool string, earlier *volleyv1.Provider) {
 		}
 		t.byPool[pool] = &journalv1.PoolLaunches{Pool: pool}
 	}
-	if !proto.Equal(earlier, t.providerOf(pool)) {
+	isNew := !proto.Equal(earlier, t.providerOf(pool))
+	if isNew {
 		t.byPool[pool].PausedReason = ""
 	}
 	t.forgetOld(t.byPool[pool])
-	t.step.emit(LaunchEffect{Pool: pool})
+	t.step.emit(LaunchEffect{Pool: pool, Resumed: isNew})
 }
 
 func (t *LaunchTable) pause(op *journalv1.PoolPause) error {

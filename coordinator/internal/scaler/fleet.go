@@ -118,7 +118,7 @@ func (f *fleet) followLaunches(r *round) {
 	}
 	for _, launch := range f.launches {
 		if f.trackers[launch.Id] == nil {
-			f.trackers[launch.Id] = &launchTracker{fleet: f, isInherited: true, askedAt: r.now}
+			f.trackers[launch.Id] = &launchTracker{fleet: f, isInherited: true, askedAt: time.UnixMilli(cmp.Or(launch.StartedAt, r.now.UnixMilli()))}
 			f.changedAt = r.now
 		}
 		if launch.State == launchRequested {
@@ -240,7 +240,12 @@ func (f *fleet) preparePlan(r *round, pausedReason string) PoolInput {
 	if f.offers == nil && f.offersCall.err != nil {
 		in.OffersError = storedText(f.offersCall.err.Error())
 	}
+	scaling := info.Pool.GetScaling()
+	isOverBudget := scaling != nil && scaling.BudgetPerDay != nil && info.CostLastDay >= scaling.GetBudgetPerDay()
 	for _, launch := range in.Launches {
+		if isOverBudget && launch.State == launchEnding { // Plan stops the others
+			r.endLaunch(Ending{LaunchID: launch.Id, StopTasks: true})
+		}
 		f.lastMinute[launch.Id] = time.UnixMilli(launch.RequestedAt)
 	}
 	maps.DeleteFunc(f.lastMinute, func(id string, at time.Time) bool {

@@ -40,6 +40,8 @@ const (
 	maxEndTries   = 60
 )
 
+const workerGoneReason = "its worker is gone"
+
 // launchTracker is what the leader knows of a launch beyond the state, and moves it on.
 type launchTracker struct {
 	fleet  *fleet
@@ -53,7 +55,7 @@ type launchTracker struct {
 	// status is the provider's last word; nil: none yet.
 	status *provider.Status
 
-	wasListed, hadTasks bool
+	wasListed bool
 	// isJudged: its success or failure was counted.
 	isJudged bool
 	// absentSince is since when a worker is missing; drainedSince, since when all are free to exit.
@@ -69,7 +71,7 @@ func (t *launchTracker) follow(r *round, launch *volleyv1.Launch) {
 	workers := r.st.Launches().PresentWorkers(launch)
 	var change *journalv1.LaunchChange
 	switch {
-	case isRefusal(t.startCall.err):
+	case isRefusal(t.startCall.err) && t.startCall.failures == 1 && !t.isInherited:
 		change = &journalv1.LaunchChange{State: launchRefused, Reason: t.startCall.err.Error()}
 	case launch.State == launchEnding:
 		change = t.followEnding(r, workers)
@@ -110,6 +112,9 @@ func (t *launchTracker) readList() {
 }
 
 func (t *launchTracker) followRequest(r *round) *journalv1.LaunchChange {
+	if isRefusal(t.startCall.err) { // an earlier try may have started it
+		return &journalv1.LaunchChange{State: launchEnding, Reason: t.startCall.err.Error()}
+	}
 	if t.startCall.failures >= maxStartTries { // an outage of the provider is no reason to pause
 		t.fleet.health.noteRefusal(t.offerName(), t.startCall.err.Error(), r.now)
 		return &journalv1.LaunchChange{State: launchEnding, Reason: t.startCall.err.Error(), Failed: true}
@@ -154,7 +159,7 @@ func (t *launchTracker) followBoot(r *round) *journalv1.LaunchChange {
 	case t.isGone():
 		return t.failBoot(r, cmp.Or(t.status.Reason, "it has ended before its worker joined"))
 	case launch.State == launchBooting:
-		if min(r.now.Sub(time.UnixMilli(launch.StartedAt)), r.now.Sub(t.askedAt)) >= timeout {
+		if r.now.Sub(time.UnixMilli(launch.StartedAt)) >= timeout {
 			return t.failBoot(r, fmt.Sprintf("its worker has not joined within %v: can the machine reach the coordinator?", timeout))
 		}
 	case t.status == nil:
@@ -208,7 +213,6 @@ func (t *launchTracker) hasWorker(r *round, matches func(*state.Worker) bool) bo
 }
 
 func (t *launchTracker) followRunning(r *round, workers []*state.Worker) *journalv1.LaunchChange {
-	t.hadTasks = t.hadTasks || slices.ContainsFunc(workers, runsTasksToTheirEnd)
 	if t.hasWorker(r, func(w *state.Worker) bool { return w.Machine().GetGoing() }) {
 		const reason = "the cloud takes the machine back"
 		t.fleet.health.noteRefusal(t.offerName(), reason, r.now)
@@ -226,11 +230,12 @@ func (t *launchTracker) followRunning(r *round, workers []*state.Worker) *journa
 	}
 	hasLived := t.hasPassedProbation(t.absentSince)
 	if t.hasWorker(r, func(w *state.Worker) bool {
-		return w.Status == state.NodeLeft && (hasLived || t.hadTasks || w.Drain() != nil)
+		return w.Status == state.NodeLeft && (hasLived || w.SlotChanges() > 0 || w.Drain() != nil)
 	}) {
+		t.noteSuccess(r.now)
 		return &journalv1.LaunchChange{State: launchEnding, Reason: "its worker has left"}
 	}
-	reason := "its worker is gone"
+	reason := workerGoneReason
 	if t.isGone() {
 		reason = cmp.Or(t.status.Reason, reason)
 	} else if r.now.Sub(t.absentSince) < returnTime {
@@ -254,8 +259,17 @@ func runsTasksToTheirEnd(w *state.Worker) bool {
 	return len(w.Leases()) > 0 && (w.Drain() == nil || !w.Drain().Stopping)
 }
 
+// mayBeInvisible reports whether End might not find the launch yet.
+func (t *launchTracker) mayBeInvisible(now time.Time) bool {
+	isKnown := t.wasListed || t.isGone() || t.status != nil && len(t.launch.NodeIds) > 0
+	return !isKnown && now.Sub(t.askedAt) < listDelay
+}
+
 func (t *launchTracker) followEnding(r *round, workers []*state.Worker) *journalv1.LaunchChange {
 	f, id := t.fleet, t.launch.Id
+	if !t.isJudged && !t.absentSince.IsZero() && !t.hasPassedProbation(t.absentSince) { // Plan has taken it for idle
+		return t.failLaunch(r, workerGoneReason)
+	}
 	if t.launch.JoinedAt != 0 && !t.launch.Failed {
 		t.noteSuccess(r.now)
 	}
@@ -274,7 +288,7 @@ func (t *launchTracker) followEnding(r *round, workers []*state.Worker) *journal
 	case len(workers) > 0 && r.now.Sub(t.drainedSince) < exitTime:
 	case t.launch.StartedAt == 0 && t.status != nil && t.status.Phase == provider.Started:
 		return &journalv1.LaunchChange{State: launchBooting} // it stays ENDING, and begins to cost
-	case !t.wasListed && len(t.launch.NodeIds) == 0 && r.now.Sub(t.askedAt) < listDelay && !t.isGone(): // End might not find it
+	case t.mayBeInvisible(r.now):
 	case t.endCall.isDue(r.now, 0) && f.launchCalls < maxLaunchCalls:
 		f.launchCalls++
 		f.callProvider(r, "end", &t.endCall, func(ctx context.Context, p provider.Provider) error { return p.End(ctx, id) },

@@ -23,7 +23,7 @@ const (
 func newLaunchID() string { return "v" + strings.ToLower(rand.Text()[:11]) }
 
 // storedText makes a provider's words fit for the journal.
-func storedText(s string) string { return text.Clip(strings.ToValidUTF8(s, "?"), maxReasonBytes) }
+func storedText(s string) string { return text.Clip(s, maxReasonBytes) }
 
 func bootTimeoutOf(scaling *volleyv1.Scaling) time.Duration {
 	return cmp.Or(time.Duration(scaling.GetBootTimeoutMs())*time.Millisecond, defaultBootTimeout)
