@@ -240,18 +240,28 @@ func (f *fleet) preparePlan(r *round, pausedReason string) PoolInput {
 	if f.offers == nil && f.offersCall.err != nil {
 		in.OffersError = storedText(f.offersCall.err.Error())
 	}
-	scaling := info.Pool.GetScaling()
-	isOverBudget := scaling != nil && scaling.BudgetPerDay != nil && info.CostLastDay >= scaling.GetBudgetPerDay()
+	stopDrainsAtBudget(r, in)
 	for _, launch := range in.Launches {
-		if isOverBudget && launch.State == launchEnding { // Plan stops the others
-			r.endLaunch(Ending{LaunchID: launch.Id, StopTasks: true})
-		}
 		f.lastMinute[launch.Id] = time.UnixMilli(launch.RequestedAt)
 	}
 	maps.DeleteFunc(f.lastMinute, func(id string, at time.Time) bool {
 		return r.now.Sub(at).Abs() >= time.Minute || r.st.Launch(id).GetState() == launchRefused
 	})
 	return in
+}
+
+// stopDrainsAtBudget does for the launches that are ending what Plan does for the others.
+func stopDrainsAtBudget(r *round, pool PoolInput) {
+	scaling, soon := pool.Settings.GetScaling(), &volleyv1.PoolInfo{Pool: pool.Settings}
+	if scaling == nil || scaling.BudgetPerDay == nil {
+		return
+	}
+	r.st.Launches().Describe(soon, r.now.Add(stoppingTime).UnixMilli())
+	for _, launch := range pool.Launches {
+		if launch.State == launchEnding && soon.CostLastDay > scaling.GetBudgetPerDay() {
+			r.endLaunch(Ending{LaunchID: launch.Id, StopTasks: true})
+		}
+	}
 }
 
 // requestLaunch journals a launch if the rate allows it.

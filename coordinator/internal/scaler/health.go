@@ -74,6 +74,12 @@ func (h *health) noteFailure(offer string, offers []*volleyv1.Offer, reason stri
 	}
 }
 
+func (h *health) noteRunning(offer string, now time.Time) {
+	if h.refusals[offer].until.IsZero() {
+		h.history.Observe(offer, true, now)
+	}
+}
+
 func (h *health) noteSuccess(offer string, now time.Time) {
 	h.failures = 0
 	if !now.Before(h.refusals[offer].until) {

@@ -220,6 +220,7 @@ func (t *launchTracker) followRunning(r *round, workers []*state.Worker) *journa
 	}
 	if len(workers) >= int(t.launch.Machines) && !t.isGone() {
 		t.absentSince = time.Time{}
+		t.fleet.health.noteRunning(t.offerName(), r.now)
 		if t.hasPassedProbation(r.now) {
 			t.noteSuccess(r.now)
 		}
