@@ -95,11 +95,12 @@ func TestSSH(t *testing.T) {
 		waittest.Until(t, "another session", func() bool { now, _ := os.Readlink(socket); return now != session })
 		awaitTunnel(t, socket, "first")
 
-		must(t, p.Close())
 		b.Addr = serveName(t, "second")
-		p = b.Open(t, "one", "pool")
-		Find(t, p, id)
+		successor := b.Open(t, "one", "pool")
+		Find(t, successor, id)
 		awaitTunnel(t, socket, "second")
+		must(t, successor.Close())
+		awaitTunnel(t, socket, "first")
 		if !maps.Equal(worker, workersOf(id)) {
 			t.Error("the worker has not lasted")
 		}

@@ -49,15 +49,17 @@ start() {
 	) </dev/null &
 }
 
-# watch gives the worker this session's tunnel, until the worker ends or a newer session takes over.
+link_socket() { [ -S "$socket" ] && ln -sf "$socket" "$dir/coordinator" || exit; }
+
+# watch gives the worker this session's tunnel, and again whenever a newer one has gone, until the worker ends.
 watch() {
 	if [ -n "$socket" ]; then
 		trap 'rm -f "$socket"' EXIT
 		trap exit PIPE HUP
-		is_ours "$dir" && [ -S "$socket" ] && ln -sf "$socket" "$dir/coordinator"
+		is_ours "$dir" && link_socket
 	fi
 	while is_alive || { sleep 1 && is_alive; }; do # a process has no arguments during exec
-		[ -z "$socket" ] || [ "$socket" -ef "$dir/coordinator" ] || exit 1
+		[ -z "$socket" ] || [ -S "$dir/coordinator" ] || link_socket
 		echo || exit # fails when the coordinator has gone
 		sleep 1
 	done
