@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -36,6 +37,9 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 			Attempts: companionAttempts,
 			Rules:    []*volleyv1.RetryRule{{OnExitCode: "1", Action: volleyv1.RetryAction_RETRY_ACTION_EXIT}},
 		},
+	}
+	if len(of.GetBaseEnv()) > 0 && of.GetPlacement().GetPool() != "" { // its paths are on the machine of .volley
+		spec.Queue, spec.Placement = builtin.Queue, nil
 	}
 	if kind == tableCompanion {
 		spec.Companion.Paths = []string{of.GetResults().GetTo()}

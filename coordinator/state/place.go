@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -24,6 +25,9 @@ type Place struct {
 	aws bool
 	// needsFormat8: only workers with Hello.knows_format8.
 	needsFormat8 bool
+	// isLocal: no launched workers. The job came through .volley, with the paths and variables of that machine, and
+	// names neither a pool nor a queue.
+	isLocal bool
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -50,6 +54,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	place.needsFormat8 = sharding.NeedsFormat8(spec)
+	place.isLocal = len(spec.GetBaseEnv()) > 0 && p.GetPool() == "" && spec.GetQueue() == builtin.Queue
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
 	if p.GetPool() != "" || p.GetZone() != "" || len(p.GetLabels()) > 0 {
@@ -76,6 +81,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	}
 	if place.gpuNumbers {
 		parts = append(parts, "gpu numbers")
+	}
+	if place.isLocal {
+		parts = append(parts, "local")
 	}
 	if place.aws {
 		parts = append(parts, "aws")
@@ -141,6 +149,9 @@ func (p *Place) isTooOld(w *Worker) bool {
 
 // names reports whether the worker is in one of the pools, and has the zone and the labels.
 func (p *Place) names(w *Worker) bool {
+	if p.isLocal && w.Hello.GetLaunchId() != "" {
+		return false
+	}
 	if w.pools != nil && (w.pools.InUse() || !p.Any()) && !w.pools.hasWorkerFor(p, w) {
 		return false
 	}

@@ -64,6 +64,9 @@ func (t *PoolTable) MachineWaits() MachineWaits { return t.machineWaits }
 // LaunchRoutes lists the enabled pools with a provider on whose machines a job may run: in the order of its queue,
 // and then by name.
 func (t *PoolTable) LaunchRoutes(j *Job) (routes []LaunchRoute) {
+	if j.Place.isLocal {
+		return nil
+	}
 	var launchers []string
 	for name, p := range t.configured {
 		if p.settings.GetProvider() != nil && !p.Disabled() {
