@@ -1255,6 +1255,29 @@ func (c *Client) PutPool(ctx context.Context, p *volleyv1.Pool, fields ...string
 	return r.GetPool(), err
 }
 
+// CreatePool is PutPool for a pool that must have no settings yet.
+func (c *Client) CreatePool(ctx context.Context, p *volleyv1.Pool) error {
+	_, err := call(ctx, c, "create pool "+p.GetName(), c.pools.PutPool, &volleyv1.PutPoolRequest{Pool: p, Mode: volleyv1.PutMode_PUT_MODE_CREATE})
+	return err
+}
+
+// TryPool describes a launch and, unless it is a dry run, asks the provider whether it would accept it. The pool need not exist.
+func (c *Client) TryPool(ctx context.Context, p *volleyv1.Pool, dryRun bool) (*volleyv1.TryPoolResponse, error) {
+	return call(ctx, c, "try a launch", c.pools.TryPool, &volleyv1.TryPoolRequest{Pool: p, DryRun: dryRun})
+}
+
+// ResumePool lets a pool launch again that has paused itself.
+func (c *Client) ResumePool(ctx context.Context, name string) error {
+	_, err := call(ctx, c, "resume pool "+name, c.pools.ResumePool, &volleyv1.ResumePoolRequest{Name: name})
+	return err
+}
+
+// Launches lists those of a pool that have not ended and the latest that have, the newest first.
+func (c *Client) Launches(ctx context.Context, pool string) ([]*volleyv1.Launch, error) {
+	r, err := call(ctx, c, "list launches", c.pools.ListLaunches, &volleyv1.ListLaunchesRequest{Pool: pool})
+	return r.GetLaunches(), err
+}
+
 // DeletePool removes the settings of a pool that no queue names. It is never retried: a second
 // call would not find them.
 func (c *Client) DeletePool(ctx context.Context, name string) error {

@@ -76,6 +76,9 @@ type Config struct {
 	Cluster *Cluster
 	// HoldSchedules keeps schedules from firing, in a coordinator that runs only as long as a command.
 	HoldSchedules bool
+	// WantedPools is asked several times a second while a pool has a provider. Its result says which pools may have
+	// machines now. Nil: all.
+	WantedPools func() func(pool string) bool
 	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
 	LeaveNotifications bool
 	// NotifyDir is where the commands of receivers run. Empty: in the working directory.

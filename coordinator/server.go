@@ -70,6 +70,8 @@ type Server struct {
 	gossip  *gossiper        // nil when standalone or without TLS
 	portMux *portMux         // nil when standalone and without TLS
 
+	launchServer *launchServer // nil unless standalone and without TLS
+
 	guard   *wire.Guard
 	servers []*grpc.Server
 	// probe is the package's probe, except in tests, which cannot wait that long.
@@ -250,6 +252,11 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
+	a.Scaler.WantedPools = c.WantedPools
+	if c.CA == nil && c.Cluster == nil {
+		s.launchServer = &launchServer{engine: s.engine, newGRPC: s.newGRPC, dir: filepath.Join(c.DataDir, "launched"), log: c.Logger, listeners: map[string]net.Listener{}}
+		a.Scaler.Listen = s.launchServer.listen
+	}
 	a.HoldSchedules = c.HoldSchedules
 	rules := awsbatch.NewRuleRunner(s.conn)
 	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
@@ -410,6 +417,7 @@ func (s *Server) release(st *state.State, effects []state.Effect) {
 func (s *Server) serve(outer []net.Listener) {
 	unary, stream := s.trustedAuthentication()
 	own := s.newGRPC(unary, stream)
+	s.servers = append(s.servers, own)
 	s.running.Go(func() { _ = own.Serve(s.inner) })
 	if len(outer) == 0 {
 		return
@@ -425,6 +433,7 @@ func (s *Server) serve(outer []net.Listener) {
 	}
 	more = append(more, grpc.InTapHandle(in))
 	g := s.newGRPC(unary, stream, more...)
+	s.servers = append(s.servers, g)
 	for _, l := range outer {
 		s.running.Go(func() {
 			if err := g.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
@@ -492,7 +501,6 @@ func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamSe
 	if s.auth != nil {
 		volleyv1.RegisterAuthServiceServer(g, s.authService)
 	}
-	s.servers = append(s.servers, g)
 	return g
 }
 
@@ -576,6 +584,9 @@ func (s *Server) Close() error {
 		// before their connection closes.
 		for _, g := range s.servers {
 			stopGRPC(g)
+		}
+		if s.launchServer != nil {
+			s.launchServer.close()
 		}
 		if s.conn != nil {
 			_ = s.conn.Close()

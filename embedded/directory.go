@@ -60,6 +60,8 @@ type endpoint struct {
 	Version string `json:"version"`
 	// Worker is set if the owner runs tasks.
 	Worker bool `json:"worker"`
+	// Serves is set if the owner has Config.Listen, and so stays when jobs have ended.
+	Serves bool `json:"serves,omitempty"`
 }
 
 // directory is the .volley directory.

@@ -12,6 +12,7 @@
 //	  background.log of the process that resumes the jobs of exited commands
 //	  submit         held between planning a job and submitting it
 //	  images-lock    held by volley image while no worker runs
+//	  pools/         a lock for each pool, shared by the commands that want its machines
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //

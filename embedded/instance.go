@@ -83,6 +83,9 @@ func (in *Instance) OnlyNode() bool {
 	return in.owner != nil && in.worker != nil && in.owner.listen == ""
 }
 
+// WantedPools tells which pools may have machines now, see HoldPool. Those of the others are being ended.
+func (in *Instance) WantedPools() func(pool string) bool { return findWantedPools(in.dir, in.endpoint) }
+
 // Busy reports whether this process has running tasks, and whether it has leased tasks that wait.
 func (in *Instance) Busy() (runs, waits bool) {
 	if in.worker == nil {

@@ -38,7 +38,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	if c.Token == "" {
 		c.Token = credential.Generate()
 	}
-	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker}
+	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker, Serves: c.Listen != ""}
 	socket, listen := d.path("socket"), c.Listen
 	if len(socket) > maxSocketPath {
 		socket = ""
@@ -52,6 +52,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
 		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
+		WantedPools:        func() func(string) bool { return findWantedPools(d, ep) },
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	})

@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/volley-batch/volley/coordinator/engine"
@@ -28,17 +30,28 @@ type Engine interface {
 
 // Config of a Driver.
 type Config struct {
-	// CA makes the tokens of launches. If it is nil, launches are ended and none is started.
+	// CA makes the tokens of launches. Without it and Listen, launches are ended and none is started.
 	CA *pki.CA
 	// Addr is provider.Config.Addr. JoinAddrs returns provider.Request.JoinAddrs, for pools that name none.
 	Addr      string
 	JoinAddrs func() []string
+	// Listen replaces these three where they are made on demand. It is called for each launch.
+	Listen func(*volleyv1.Provider) (Endpoint, error)
+	// WantedPools is called before each round. A pool for which its result is false has no machines. Nil: all may.
+	WantedPools func() func(pool string) bool
 	// Dir has a directory for each pool.
 	Dir string
 	// NewProvider is nil except in tests.
 	NewProvider func(provider.Config) (provider.Provider, error)
 	// Log may be nil.
 	Log *slog.Logger
+}
+
+// Endpoint is how the workers of a pool join, see Config.
+type Endpoint struct {
+	CA        *pki.CA
+	Addr      string
+	JoinAddrs []string
 }
 
 // Driver launches and ends machines while its coordinator leads. It is safe for concurrent use.
@@ -117,7 +130,7 @@ func (d *Driver) Close() {
 
 // CheckProvider checks the settings of a pool's provider, and calls nobody.
 func (d *Driver) CheckProvider(pool *volleyv1.Pool) error {
-	p, err := d.openProvider("", pool.GetName(), pool.GetProvider())
+	p, err := d.openProvider("", pool.GetName(), pool.GetProvider(), d.cfg.Addr)
 	if err != nil {
 		return err
 	}
@@ -128,7 +141,11 @@ func (d *Driver) CheckProvider(pool *volleyv1.Pool) error {
 func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool, dryRun bool) (*volleyv1.TryPoolResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	p, err := d.openProvider(clusterID, pool.GetName(), pool.GetProvider())
+	endpoint, err := d.endpointFor(pool.GetProvider(), dryRun)
+	if err != nil {
+		return nil, err
+	}
+	p, err := d.openProvider(clusterID, pool.GetName(), pool.GetProvider(), endpoint.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +154,7 @@ func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool,
 	if err != nil {
 		return nil, err
 	}
-	request := d.newRequest(trialLaunch(pool.GetName(), offers[0]), pool.GetProvider(), pool.GetScaling())
+	request := newRequest(endpoint, trialLaunch(pool.GetName(), offers[0]), pool.GetProvider(), pool.GetScaling())
 	request.Token = "token-of-a-trial"
 	description, err := p.Describe(ctx, request)
 	if err == nil && !dryRun {
@@ -146,30 +163,52 @@ func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool,
 	return &volleyv1.TryPoolResponse{Offers: offers, Description: description}, err
 }
 
-func (d *Driver) openProvider(clusterID, pool string, settings *volleyv1.Provider) (provider.Provider, error) {
+func (d *Driver) openProvider(clusterID, pool string, settings *volleyv1.Provider, addr string) (provider.Provider, error) {
 	digest := sha256.Sum256([]byte(clusterID))
 	return d.cfg.NewProvider(provider.Config{
-		Cluster: hex.EncodeToString(digest[:6]), Pool: pool, Settings: settings, Addr: d.cfg.Addr,
+		Cluster: hex.EncodeToString(digest[:6]), Pool: pool, Settings: settings, Addr: addr,
 		Dir: filepath.Join(d.cfg.Dir, "pool-"+pool), Log: d.cfg.Log.With("pool", pool),
 	})
 }
 
-// newRequest leaves out the token.
-func (d *Driver) newRequest(l *volleyv1.Launch, settings *volleyv1.Provider, scaling *volleyv1.Scaling) provider.Request {
-	request := provider.Request{Launch: l, JoinAddrs: settings.GetJoinAddrs(), WorkerFlags: workerFlags(l.GetOffer(), settings, scaling)}
-	if len(request.JoinAddrs) == 0 && d.cfg.JoinAddrs != nil {
-		request.JoinAddrs = d.cfg.JoinAddrs()
+func (d *Driver) hasAuthority() bool { return d.cfg.CA != nil || d.cfg.Listen != nil }
+
+// endpointFor opens no port for a dry run.
+func (d *Driver) endpointFor(settings *volleyv1.Provider, dryRun bool) (Endpoint, error) {
+	switch {
+	case d.cfg.Listen != nil && dryRun:
+		return Endpoint{Addr: "127.0.0.1:PORT", JoinAddrs: []string{"THIS-HOST:PORT"}}, nil
+	case d.cfg.Listen != nil:
+		return d.cfg.Listen(settings)
+	case d.cfg.JoinAddrs != nil:
+		return Endpoint{d.cfg.CA, d.cfg.Addr, d.cfg.JoinAddrs()}, nil
+	}
+	return Endpoint{CA: d.cfg.CA, Addr: d.cfg.Addr}, nil
+}
+
+// newRequest leaves out the token. Port 0 in an address of the settings stands for that of the endpoint.
+func newRequest(endpoint Endpoint, l *volleyv1.Launch, settings *volleyv1.Provider, scaling *volleyv1.Scaling) provider.Request {
+	request := provider.Request{Launch: l, WorkerFlags: workerFlags(l.GetOffer(), settings, scaling)}
+	_, port, _ := net.SplitHostPort(endpoint.Addr)
+	for _, addr := range settings.GetJoinAddrs() {
+		if host, ok := strings.CutSuffix(addr, ":0"); ok {
+			addr = host + ":" + port
+		}
+		request.JoinAddrs = append(request.JoinAddrs, addr)
+	}
+	if len(request.JoinAddrs) == 0 {
+		request.JoinAddrs = endpoint.JoinAddrs
 	}
 	return request
 }
 
 var errNoAuthority = errors.New("this coordinator has no certificates, so no worker of another machine can join it")
 
-func (d *Driver) launchToken(l *volleyv1.Launch) (string, error) {
-	if d.cfg.CA == nil {
+func launchToken(ca *pki.CA, l *volleyv1.Launch) (string, error) {
+	if ca == nil {
 		return "", errNoAuthority
 	}
-	token, err := d.cfg.CA.LaunchToken(l.GetId(), l.GetPool())
+	token, err := ca.LaunchToken(l.GetId(), l.GetPool())
 	if err != nil {
 		return "", fmt.Errorf("make its token: %w", err)
 	}

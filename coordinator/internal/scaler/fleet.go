@@ -70,7 +70,11 @@ func (f *fleet) openProvider() (provider.Provider, error) {
 	f.opening.Lock()
 	defer f.opening.Unlock()
 	if f.provider == nil {
-		p, err := f.driver.openProvider(f.clusterID, f.pool, f.settings)
+		endpoint, err := f.driver.endpointFor(f.settings, false) // now, for the workers of an earlier process
+		if err != nil {
+			return nil, err
+		}
+		p, err := f.driver.openProvider(f.clusterID, f.pool, f.settings, endpoint.Addr)
 		if err != nil {
 			return nil, err
 		}
@@ -127,12 +131,14 @@ func (f *fleet) followLaunches(r *round) {
 		f.trackers[launch.Id].follow(r, launch)
 		if r.poolSettings(f.pool).GetProvider() == nil {
 			r.endLaunch(Ending{LaunchID: launch.Id, Reason: "its pool or provider was removed", StopTasks: true})
+		} else if r.wantedProvider(f.pool) == nil {
+			r.endLaunch(Ending{LaunchID: launch.Id, Reason: "the command that used it has ended", StopTasks: true})
 		} else if !f.isCurrent {
 			r.endLaunch(Ending{LaunchID: launch.Id, Reason: "the settings of its pool have changed"})
 		}
 		r.repeatWithin(busyInterval)
 	}
-	if (len(f.launches) > 0 || f.isCurrent && f.driver.cfg.CA != nil) && f.listCall.isDue(r.now, f.listInterval(r.now)) {
+	if (len(f.launches) > 0 || f.isCurrent && f.driver.hasAuthority()) && f.listCall.isDue(r.now, f.listInterval(r.now)) {
 		f.listLaunches(r)
 	}
 	if f.sweepCall.isDue(r.now, 0) {
@@ -204,7 +210,7 @@ func fetchOffers(ctx context.Context, p provider.Provider) ([]*volleyv1.Offer, e
 
 // refreshOffers keeps the old ones if that fails.
 func (f *fleet) refreshOffers(r *round) {
-	if f.driver.cfg.CA == nil {
+	if !f.driver.hasAuthority() {
 		f.offersCall.err = errNoAuthority
 		return
 	}

@@ -133,8 +133,12 @@ func (t *launchTracker) callStart(r *round) {
 	f.launchCalls++
 	var status provider.Status
 	f.callProvider(r, "start", &t.startCall, func(ctx context.Context, p provider.Provider) (err error) {
-		request := f.driver.newRequest(launch, f.settings, scaling)
-		if request.Token, err = f.driver.launchToken(launch); err == nil {
+		endpoint, err := f.driver.endpointFor(f.settings, false)
+		if err != nil {
+			return err
+		}
+		request := newRequest(endpoint, launch, f.settings, scaling)
+		if request.Token, err = launchToken(endpoint.CA, launch); err == nil {
 			status, err = p.Start(ctx, request)
 		}
 		return err

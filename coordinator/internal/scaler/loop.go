@@ -23,6 +23,8 @@ const (
 	// Without news there is a round at these intervals: while there are jobs or launches, and otherwise.
 	busyInterval = time.Second
 	idleInterval = 10 * time.Second
+	// wantedInterval is how often Config.WantedPools is asked: a command waits for its machines to end.
+	wantedInterval = 250 * time.Millisecond
 )
 
 // loop is the driver during one leadership.
@@ -65,6 +67,9 @@ func (l *loop) run(ctx context.Context) {
 func (l *loop) runRound(ctx context.Context) *round {
 	l.calls.runPosted()
 	r := &round{}
+	if l.driver.cfg.WantedPools != nil {
+		r.isWanted = l.driver.cfg.WantedPools()
+	}
 	err := l.driver.engine.View(ctx, func(st *state.State) {
 		r.st, r.now = st, time.Now()
 		l.decide(r)
@@ -105,7 +110,7 @@ func (l *loop) decide(r *round) {
 		f.followLaunches(r)
 	}
 	for _, p := range r.st.Launches().Pools() {
-		if settings := r.poolSettings(p.GetPool()).GetProvider(); settings != nil {
+		if settings := r.wantedProvider(p.GetPool()); settings != nil {
 			f := l.fleetFor(r, p.GetPool(), settings)
 			current[f.pool], in.Pools = f, append(in.Pools, f.preparePlan(r, p.GetPausedReason()))
 		}
@@ -118,6 +123,9 @@ func (l *loop) decide(r *round) {
 	}
 	for _, launch := range decisions.Start {
 		current[launch.GetPool()].requestLaunch(r, launch)
+	}
+	if r.isWanted != nil && r.st.Launches().InUse() {
+		r.repeatWithin(wantedInterval)
 	}
 	if len(l.fleets) > 0 {
 		r.repeatWithin(idleInterval)
@@ -136,7 +144,7 @@ func (l *loop) updateFleets(r *round) {
 		for _, g := range p.GetGroups() {
 			l.fleetFor(r, p.GetPool(), g.GetProvider()).launches = slices.Clone(g.GetLaunches())
 		}
-		if settings := r.poolSettings(p.GetPool()).GetProvider(); settings != nil {
+		if settings := r.wantedProvider(p.GetPool()); settings != nil {
 			l.fleetFor(r, p.GetPool(), settings).isCurrent = true
 		}
 	}
@@ -171,6 +179,7 @@ type round struct {
 	now      time.Time
 	commands []engine.Command
 	calls    []dueCall
+	isWanted func(pool string) bool // nil: all are
 	// interval is the time until the next round; 0: until the loop is woken.
 	interval, took time.Duration
 }
@@ -181,6 +190,13 @@ type dueCall struct {
 }
 
 func (r *round) poolSettings(pool string) *volleyv1.Pool { return r.st.Pools().Get(pool).Settings() }
+
+func (r *round) wantedProvider(pool string) *volleyv1.Provider {
+	if r.isWanted != nil && !r.isWanted(pool) {
+		return nil
+	}
+	return r.poolSettings(pool).GetProvider()
+}
 
 func (r *round) repeatWithin(interval time.Duration) {
 	if r.interval == 0 || interval < r.interval {

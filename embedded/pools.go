@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package embedded
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/gofrs/flock"
+)
+
+// RunPoolPrefix begins the name of a pool that was made for a run. Even with Config.Listen it has machines only while it is held.
+const RunPoolPrefix = "on."
+
+// HoldPool lets a pool of the state directory have machines until the result is closed or this process dies, whoever
+// owns the directory meanwhile. Several may hold a pool. Before Open, it keeps the machines of a killed process.
+func HoldPool(ctx context.Context, dir, pool string) (io.Closer, error) {
+	d := directory(dir)
+	if err := d.prepare(); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(d.path("pools"), 0o700); err != nil {
+		return nil, err
+	}
+	lock := newPoolLock(d, url.PathEscape(pool))
+	if _, err := lock.TryRLockContext(ctx, submitLockRetry); err != nil {
+		return nil, fmt.Errorf("hold pool %s: %w", pool, err)
+	}
+	return lock, nil
+}
+
+func newPoolLock(d directory, pool string) *flock.Flock {
+	return flock.New(d.path("pools/"+pool), flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
+}
+
+// findWantedPools is coordinator.Config.WantedPools.
+func findWantedPools(d directory, owner *endpoint) func(pool string) bool {
+	isHeld := map[string]bool{}
+	files, _ := os.ReadDir(d.path("pools")) // it is missing until a pool is held
+	for _, file := range files {
+		lock := newPoolLock(d, file.Name())
+		isFree, _ := lock.TryLock() // in doubt, no task is stopped
+		isHeld[file.Name()] = !isFree
+		_ = lock.Close()
+	}
+	return func(pool string) bool { return isHeld[pool] || owner.Serves && !strings.HasPrefix(pool, RunPoolPrefix) }
+}
