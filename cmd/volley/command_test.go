@@ -214,12 +214,12 @@ func TestRequests(t *testing.T) {
 func TestParseSize(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]int64{"1": 1, "512B": 512, "16GiB": 16 << 30, "1.5 GB": 15e8, "100kB": 1e5, "2TiB": 2 << 40} {
-		if got, err := parseSize(in); err != nil || got != want {
+		if got, err := render.ParseBytes(in); err != nil || got != want {
 			t.Errorf("%q = %d, %v; want %d", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"", "GiB", "-1GiB", "0", "1GIB", "1 GB GB", "NaN", "infGB", "1e30TB", "0.1"} {
-		if got, err := parseSize(in); err == nil {
+		if got, err := render.ParseBytes(in); err == nil {
 			t.Errorf("%q = %d, want an error", in, got)
 		}
 	}

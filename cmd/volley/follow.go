@@ -35,6 +35,8 @@ type followOptions struct {
 	style render.Style
 	// stopping shows the job as stopping, and suppresses reports of failed tasks.
 	stopping bool
+	// onPool ends a job that its pool can never run, although other nodes may join.
+	onPool bool
 	// stop ends the follow when it returns true.
 	stop func(*volleyv1.Job) bool
 	// output prints the output of the tasks, unless it is nil.
@@ -107,7 +109,7 @@ func followUntilDisconnect(ctx context.Context, s *session, id string, f followO
 	if f.view != nil {
 		view = f.view()
 	}
-	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, OnlyNode: s.embedded != nil && s.embedded.OnlyNode()}
+	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, OnlyNode: f.onPool || s.embedded != nil && s.embedded.OnlyNode()}
 	if s.embedded != nil {
 		p.WorkRoot = s.embedded.WorkRoot()
 	}

@@ -121,7 +121,8 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err e
 		return images, err
 	}
 	to, terr := a.resolveTarget()
-	if from.Remote = to.Addr != ""; !from.Remote {
+	from.Remote = to.Addr != "" || from.Pool != ""
+	if to.Addr == "" {
 		from.StateDir, _ = a.stateDir(true) // opening it reports the error
 	}
 	switch {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
@@ -38,6 +39,7 @@ type runOptions struct {
 	fakeGPUs  string
 	maxOutput string
 	keep      keepOptions
+	on        string
 }
 
 func newRunCommand(a *app) *cobra.Command {
@@ -65,6 +67,11 @@ changed. If it fails, its exit status is that of volley run: 128 and more after 
 127 if it could not be started.
 With several tasks, and for job files, the status is 1.
 
+With --on, tasks run on the machines of a pool and not here. It takes the name of a pool,
+or a provider with the flags of "volley pool create", all in one argument. Those machines
+end with the run. Files are sent as to a coordinator elsewhere; logs, results and the
+job's outputs come back, and other files that tasks leave do not.
+
 With --logs, stdout and stderr are those of the tasks, as they write; with several tasks,
 each line begins with the index. Reused tasks print their earlier output. What
 volley prints goes to stderr too. For a single COMMAND this is the default, unless -o is given.
@@ -78,12 +85,12 @@ With --fresh that would start over, so run prints another command that resumes.
 A second Ctrl-C kills the tasks that run here and exits at once.
 
 With -o json the last line on stdout is one JSON object: jobId, name, state,
-total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
-metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
+total, succeeded, failed, skipped, durationMs, taskMs, cost where nodes have a price,
+best for a job with a metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
 skipped, the points that were done before. These count tasks; a map has records
 too: total, reused, done, failed, and errors with the first that failed or were skipped.
 A flow has day, events and steps.`,
-		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
+		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run sweep.yaml --on ssh:gpu1,gpu2\n  volley run sweep.yaml --on 'slurm --max 4 --time 2h -- -p gpu'\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -111,6 +118,8 @@ A flow has day, events and steps.`,
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
 	f.BoolVar(&o.from.stdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
 	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
+	f.Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on machines from ssh:HOST,HOST, slurm, pbs, kubernetes, ec2 or command")
+	registerFlagCompleter(a, c, "on", offerListedPools)
 	f.BoolVar(&o.from.DryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
 	return c
 }
@@ -145,6 +154,11 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.jobs < 0 {
 		return usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
 	}
+	target, err := parseRunTarget(o)
+	if err != nil {
+		return err
+	}
+	o.from.Pool = target.GetName()
 	l, err := loadJob(ctx, a, &o.from)
 	if o.from.Stdin != "" {
 		defer os.Remove(o.from.Stdin) // best effort
@@ -190,11 +204,18 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 			return r.terminateAbandonedRun(ctx, c, l.Spec)
 		}
 	}
+	var machines pools.Run
+	if o.from.StateDir != "" && !o.from.DryRun {
+		if err := machines.Hold(ctx, o.from.StateDir, l.Spec); err != nil {
+			return err
+		}
+	}
 	if r.session, err = a.openSession(ctx, first); err != nil {
 		return err
 	}
 	defer r.session.closeWithError(&err)
 	defer func() { handOverJobs(ctx, a, r.session, r.sessionOptions, &err, r.ownJobID) }()
+	defer releaseMachines(ctx, a, r.session, &machines)
 	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--jobs is ignored: the worker of another process runs the tasks")
 	}
@@ -218,6 +239,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		}
 	}()
 	if err := prepareJob(ctx, a, submitter, l); err != nil {
+		return err
+	}
+	if err := r.preparePool(ctx, target); err != nil {
 		return err
 	}
 	for {
@@ -244,6 +268,19 @@ const (
 // interrupted. Other commands that follow it still want its results.
 func terminatedByOwnCommand(j *volleyv1.Job) bool {
 	return j.GetStatusReason() == reasonInterrupted || j.GetStatusReason() == reasonSuperseded
+}
+
+// preparePool does nothing without --on.
+func (r *runner) preparePool(ctx context.Context, target *volleyv1.Pool) error {
+	if target == nil {
+		return nil
+	}
+	defer noteSlowTrial(r.app, target).Stop()
+	return r.session.retryOnRejoin(ctx, r.sessionOptions, func() error {
+		description, err := pools.Prepare(ctx, r.session.Client, r.session.embedded, target, r.options.from.DryRun)
+		printLaunchDescription(r.messages, description)
+		return err
+	})
 }
 
 // submitOrJoin prints the plan, and returns the id of the job to follow.
@@ -292,7 +329,7 @@ func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
 // remaining work must be submitted again.
 func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
 	mine := id == r.ownJobID
-	f := followOptions{session: r.sessionOptions, output: r.output}
+	f := followOptions{session: r.sessionOptions, output: r.output, onPool: mine && r.options.on != ""}
 	switch {
 	case !r.options.watch || r.messages == io.Discard:
 	case r.output != nil:
@@ -627,6 +664,9 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 	}
 	if j.MultiNode {
 		o = append(o, render.Field{Name: "nodes", Value: j.Nodes}, render.Field{Name: "ranksPerNode", Value: max(j.RanksPerNode, 1)}, render.Field{Name: "attempt", Value: j.GangAttempt})
+	}
+	if j.Cost != nil {
+		o = append(o, render.Field{Name: "cost", Value: j.Cost.GetTotal()})
 	}
 	if j.Best != nil {
 		o = append(o, render.Field{Name: "best", Value: render.Message(j.Best)})

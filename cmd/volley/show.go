@@ -162,7 +162,6 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	if j.StoppedAt > 0 {
 		f.add("stopped", "%s", render.Time(j.StoppedAt))
 	}
-	f.add("cost", "%s", progress.Cost(j))
 	f.add("user", "%s", cmp.Or(render.Clean(j.User), "-"))
 	f.add("group", "%s", render.Clean(j.Group))
 	addOwnershipFacts(&f, d)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -61,6 +62,11 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 		ids, err = resolveJobIDs(ctx, s, a.err, "wait", names)
 		return err
 	}); err != nil {
+		return err
+	}
+	var machines pools.Run
+	defer releaseMachines(ctx, a, s, &machines)
+	if err := s.retryOnRejoin(ctx, n, func() error { return holdPoolsOfJobs(ctx, s, &machines, ids) }); err != nil {
 		return err
 	}
 	f := followOptions{session: n}

@@ -25,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/sys/systemd"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/spot"
@@ -365,7 +366,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 		return nil, usagef("--fake-gpus with --gpus 0, which offers none")
 	}
 	if o.memory != "" {
-		n, err := parseSize(o.memory)
+		n, err := render.ParseBytes(o.memory)
 		if err != nil {
 			return nil, usagef("--memory %q: %w", o.memory, err)
 		}
@@ -376,12 +377,12 @@ func (o *workerOptions) config() (*worker.Config, error) {
 		return nil, err
 	}
 	if o.blockCache != "" {
-		if c.BlockCache, err = parseSize(o.blockCache); err != nil {
+		if c.BlockCache, err = render.ParseBytes(o.blockCache); err != nil {
 			return nil, usagef("--checkpoint-cache %q: %w", o.blockCache, err)
 		}
 	}
 	if o.imageSpace != "" {
-		if c.ImageBytes, err = parseSize(o.imageSpace); err != nil {
+		if c.ImageBytes, err = render.ParseBytes(o.imageSpace); err != nil {
 			return nil, usagef("--image-space %q: %w", o.imageSpace, err)
 		}
 	}
@@ -393,7 +394,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	}
 	if o.blockShare == shareOff {
 		c.BlockShare = -1
-	} else if c.BlockShare, err = parseSize(o.blockShare); err != nil {
+	} else if c.BlockShare, err = render.ParseBytes(o.blockShare); err != nil {
 		return nil, usagef("--checkpoint-share %q: %w, or off", o.blockShare, err)
 	}
 	if c.Sandbox, err = o.sandbox.options(); err != nil {

@@ -385,6 +385,10 @@ var layers = []layer{
 		reason: "the load driver meets coordinator and worker at their tops and over the wire: what it measures is what users run",
 	},
 	{
+		folder: "cmd/internal/pools", allow: []string{"proto", "internal", "internal/job/jobfile", "embedded", "client"},
+		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
+	},
+	{
 		folder: "cmd/internal/submit",
 		allow:  []string{"proto", "sharding", "internal", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
@@ -393,7 +397,7 @@ var layers = []layer{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query", "cmd/internal/plot",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/companion",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},

@@ -117,6 +117,9 @@ func Summary(w io.Writer, r Report) error {
 		}
 		b.WriteByte('\n')
 	}
+	if text := Cost(j); text != "" {
+		fmt.Fprintf(&b, "  cost %s\n", text)
+	}
 	if text := Interruptions(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Reuse, KeepDone, Accept bool
 	// Stored says that a schedule will submit the job. Otherwise a file with `schedule` runs once, for Day.
 	Stored bool
+	// Pool replaces placement.pool, also in each step. It goes with Remote.
+	Pool string
 	// Steps chooses among the steps of a flow.
 	Steps client.StepChoice
 	// Key is the idempotency key. Default: a new one for each submit.
@@ -113,6 +115,10 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && !j.NoReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
 	}
 	for _, part := range j.withSteps() {
+		if o.Pool != "" && part.Spec.GetFlow() == nil {
+			part.Spec.Placement = cmp.Or(part.Spec.Placement, &volleyv1.Placement{})
+			part.Spec.Placement.Pool = o.Pool
+		}
 		for _, in := range part.Inputs {
 			j.submission.Files = append(j.submission.Files, in.Path)
 		}

@@ -99,7 +99,7 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 		hasOwnPrograms := j.Spec.GetContainer() != nil
 		j.Spec.BaseEnv = slices.DeleteFunc(env, func(v string) bool { return hasOwnPrograms && strings.HasPrefix(v, "PATH=") })
 	}
-	if s.Embedded == nil && j.Spec.GetWorkdir() == "" {
+	if (s.Embedded == nil || o.Remote) && j.Spec.GetWorkdir() == "" {
 		warnings = append(warnings, largeFileWarnings(j.Spec)...)
 	}
 	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && sandbox.PathToShow(to+"/part", "") != "" {
@@ -214,7 +214,7 @@ func (s *Submitter) storeLocalImage(ctx context.Context, j *jobfile.Loaded) erro
 			bytes += layer.GetSize()
 		}
 	}
-	if s.Embedded != nil && s.Embedded.OnlyNode() && bytes > largeLayerBytes {
+	if s.Embedded != nil && s.Embedded.OnlyNode() && j.Spec.GetPlacement().GetPool() == "" && bytes > largeLayerBytes {
 		// The job would fail with the same reason, but only after gigabytes were copied.
 		if refusal := sandbox.ProbeImages(s.Embedded.Dir()).GetRefusal(); refusal != "" {
 			return &client.Error{Kind: client.Refused, Msg: "this machine cannot run images: " + refusal}

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package pools
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// endTimeout outlasts the time that a worker gets for its last uploads.
+	endTimeout   = 4 * time.Minute
+	pollInterval = 50 * time.Millisecond
+)
+
+// Find returns the pool of a name.
+func Find(ctx context.Context, c *client.Client, name string) (*volleyv1.PoolInfo, error) {
+	pools, err := c.Pools(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(pools, func(p *volleyv1.PoolInfo) bool { return p.GetPool().GetName() == name }); i >= 0 {
+		return pools[i], nil
+	}
+	return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no pool %q: `volley pool ls` lists them", name)}
+}
+
+// Prepare finds the pool of ParseTarget, or tries a launch and creates it. in is nil for a coordinator elsewhere.
+// A dry run changes nothing, and returns the description of a launch.
+func Prepare(ctx context.Context, c *client.Client, in *embedded.Instance, target *volleyv1.Pool, dryRun bool) (description string, _ error) {
+	if target.GetProvider() == nil {
+		_, err := Find(ctx, c, target.GetName())
+		if client.Kind(err) == client.NotFound {
+			err = fmt.Errorf("%w; or name a provider: ssh:HOST,HOST, %s", err, strings.TrimPrefix(Kinds, "ssh, "))
+		}
+		return "", err
+	}
+	if in == nil {
+		return "", invalidf("with a coordinator elsewhere, --on takes the name of one of its pools: see `volley pool create`; with --dir .volley the machines are started from here")
+	}
+	tried, err := c.TryPool(ctx, target, dryRun)
+	if err != nil || dryRun {
+		return tried.GetDescription(), err
+	}
+	earlier, err := c.Pools(ctx)
+	if err != nil {
+		return "", err
+	}
+	isWanted := in.WantedPools()
+	for _, p := range earlier {
+		if name := p.GetPool().GetName(); strings.HasPrefix(name, embedded.RunPoolPrefix) && !isWanted(name) && p.GetMachines() == 0 {
+			_ = c.DeletePool(ctx, name) // it only clutters the list
+		}
+	}
+	if _, err := c.PutPool(ctx, target); err != nil {
+		return "", err
+	}
+	return "", c.ResumePool(ctx, target.GetName())
+}
+
+// Run holds the pools of a state directory for a command that waits for jobs. The zero value is ready.
+type Run struct{ holds map[string]io.Closer }
+
+// Hold lets the pools that a job or its steps name have machines.
+func (r *Run) Hold(ctx context.Context, dir string, spec *volleyv1.JobSpec) error {
+	for _, step := range spec.GetFlow().GetSteps() {
+		if err := r.Hold(ctx, dir, step.GetSpec()); err != nil {
+			return err
+		}
+	}
+	pool := spec.GetPlacement().GetPool()
+	if pool == "" || r.holds[pool] != nil {
+		return nil
+	}
+	hold, err := embedded.HoldPool(ctx, dir, pool)
+	if err != nil {
+		return err
+	}
+	if r.holds == nil {
+		r.holds = map[string]io.Closer{}
+	}
+	r.holds[pool] = hold
+	return nil
+}
+
+// Release lets the machines end, unless others hold their pools too. It reports whether any pool was held.
+func (r *Run) Release() bool {
+	wasHeld := len(r.holds) > 0
+	for _, hold := range r.holds {
+		_ = hold.Close() // the lock goes with the file
+	}
+	r.holds = nil
+	return wasHeld
+}
+
+// AwaitEnd blocks until the pools that nobody holds have no machines: the coordinator that ends them may be in this
+// process. It calls onWait once if there are any. After some minutes it fails, and names those that are left.
+func AwaitEnd(ctx context.Context, in *embedded.Instance, onWait func(machines uint32)) error {
+	for begin, round := time.Now(), 0; ; round++ {
+		pools, err := in.Client().Pools(ctx)
+		if err != nil {
+			return err
+		}
+		// Ask twice: the coordinator's own look at a lock seems to hold it.
+		wasWanted := in.WantedPools()
+		if err := clock.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+		isWanted, machines, last := in.WantedPools(), uint32(0), ""
+		for _, p := range pools {
+			if name := p.GetPool().GetName(); p.GetMachines() > 0 && (!isWanted(name) || !wasWanted(name)) {
+				machines, last = machines+p.GetMachines(), name
+			}
+		}
+		switch {
+		case machines == 0:
+			return nil
+		case round == 0:
+			onWait(machines)
+		case time.Since(begin) > endTimeout:
+			return fmt.Errorf("not all machines have ended: `volley pool show %s` lists them", last)
+		}
+	}
+}

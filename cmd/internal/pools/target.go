@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package pools
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/embedded"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// ParseTarget reads where to run: a provider with its flags, or the name of a pool, which is then all that the result has.
+func ParseTarget(text string) (*volleyv1.Pool, error) {
+	words, err := splitWords(text)
+	if err != nil {
+		return nil, err
+	}
+	if len(words) == 0 || words[0] == "" {
+		return nil, invalidf("it is empty: want the name of a pool, or %s", Kinds)
+	}
+	if len(words) == 1 && !strings.Contains(words[0], ":") && newProvider(words[0]) == nil {
+		return &volleyv1.Pool{Name: words[0]}, nil
+	}
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	flags := AddFlags(set)
+	if err := set.Parse(words[1:]); err != nil {
+		return nil, ExplainFlagError(err)
+	}
+	pool, err := flags.NewPool(words[0], flags.Args())
+	if err != nil {
+		return nil, err
+	}
+	settings, err := proto.MarshalOptions{Deterministic: true}.Marshal(pool)
+	pool.Name = fmt.Sprintf("%s%s-%.3x", embedded.RunPoolPrefix, KindOf(pool.Provider), sha256.Sum256(settings))
+	return pool, err
+}
+
+// IsReservedName reports whether ParseTarget has another use for the name of a pool.
+func IsReservedName(name string) bool {
+	return newProvider(name) != nil || strings.HasPrefix(name, embedded.RunPoolPrefix)
+}
+
+// splitWords reads quotes and backslashes as a shell does. It expands nothing: $HOME is that of the machines.
+func splitWords(text string) (words []string, _ error) {
+	var quote rune
+	isEscaped, isInWord := false, false
+	for _, r := range text {
+		literal := ""
+		switch {
+		case isEscaped && quote != 0 && !strings.ContainsRune("\"\\$`", r):
+			literal, isEscaped = `\`+string(r), false
+		case isEscaped && r == '\n':
+			isEscaped = false
+			continue
+		case isEscaped:
+			literal, isEscaped = string(r), false
+		case r == '\\' && quote != '\'':
+			isEscaped = true
+			continue
+		case r == quote:
+			quote = 0
+		case quote == 0 && (r == '"' || r == '\''):
+			quote = r
+		case quote == 0 && unicode.IsSpace(r):
+			isInWord = false
+			continue
+		default:
+			literal = string(r)
+		}
+		if !isInWord {
+			words, isInWord = append(words, ""), true
+		}
+		words[len(words)-1] += literal
+	}
+	if quote != 0 || isEscaped {
+		return nil, invalidf("it ends within quotes, or with a backslash")
+	}
+	return words, nil
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// parseRunTarget returns nil without --on.
+func parseRunTarget(o runOptions) (*volleyv1.Pool, error) {
+	switch {
+	case o.on == "":
+		return nil, nil
+	case o.from.stdin:
+		return nil, usagef("--stdin does not work with --on: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")
+	case o.jobs > 0 || o.fakeGPUs != "" || o.maxOutput != "":
+		return nil, usagef("--jobs, --fake-gpus and --max-output are for tasks that run here: within --on, use --machine-cpus or --worker-arg")
+	}
+	target, err := pools.ParseTarget(o.on)
+	if err != nil {
+		return nil, usagef("--on: %w", err)
+	}
+	return target, nil
+}
+
+// holdPoolsOfJobs gets machines for the unfinished jobs of .volley that name a pool.
+func holdPoolsOfJobs(ctx context.Context, s *session, machines *pools.Run, ids []string) error {
+	if s.embedded == nil {
+		return nil
+	}
+	for _, id := range ids {
+		d, err := s.Job(ctx, client.Ref{ID: id})
+		if err == nil && !client.Terminal(d.GetJob().GetState()) {
+			err = machines.Hold(ctx, s.embedded.Dir(), d.GetSpec())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// releaseMachines waits for their end also after an interrupt; the second one ends the process.
+func releaseMachines(ctx context.Context, a *app, s *session, machines *pools.Run) {
+	if wasHeld := machines.Release(); !wasHeld {
+		return
+	}
+	if err := awaitEndOfMachines(context.WithoutCancel(ctx), a, s); err != nil {
+		fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), err)
+	}
+}
+
+// awaitEndOfMachines keeps an embedded coordinator alive until it has ended the machines that nobody wants.
+func awaitEndOfMachines(ctx context.Context, a *app, s *session) error {
+	if s.embedded == nil {
+		return nil
+	}
+	return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
+		return pools.AwaitEnd(ctx, s.embedded, func(n uint32) { fmt.Fprintf(a.err, "ending %s\n", render.Plural(uint64(n), "machine")) })
+	})
+}
