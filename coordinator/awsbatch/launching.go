@@ -33,6 +33,7 @@ func enableLaunching(call *Call, pool *volleyv1.Pool, s *environmentSettings, po
 	}
 	pool.Nodes, pool.Provider, pool.Scaling = nil, base.GetProvider(), cmp.Or(base.GetScaling(), &volleyv1.Scaling{})
 	pool.Scaling.MinMachines, pool.Provider.GetEc2().BasePool = 0, name
+	pool.Provider.Size = nil // maxvCpus must count whole instances
 	applyComputeResources(pool, base.GetProvider().GetEc2(), s.ComputeResources)
 	return nil
 }
@@ -49,10 +50,7 @@ func updateLaunching(put *volleyv1.PutPoolRequest, s *environmentSettings, pools
 	base := cmp.Or(findPool(pools, basePoolOf(old)).GetPool().GetProvider().GetEc2(), old.GetProvider().GetEc2())
 	put.Pool.Provider, put.Pool.Scaling = proto.CloneOf(old.GetProvider()), cmp.Or(proto.CloneOf(old.GetScaling()), &volleyv1.Scaling{})
 	applyComputeResources(put.GetPool(), base, s.ComputeResources)
-	put.UpdateFields = append(put.UpdateFields, "scaling")
-	if !proto.Equal(put.GetPool().GetProvider(), old.GetProvider()) { // which only an admin may change
-		put.UpdateFields = append(put.UpdateFields, "provider")
-	}
+	put.UpdateFields = append(put.UpdateFields, "provider", "scaling")
 	return nil
 }
 

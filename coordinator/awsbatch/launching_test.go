@@ -31,7 +31,7 @@ func newCloudHarness(t *testing.T, cloud *ec2test.Cloud) *harness {
 	settings := ec2test.Settings()
 	ec2test.Serve(t, cloud)
 	h := newHarness(t)
-	settings.JoinAddrs, settings.WorkerArgs = []string{"127.0.0.1:1"}, []string{"--notices", "none"}
+	settings.JoinAddrs, settings.WorkerArgs = []string{"127.0.0.1:0"}, []string{"--notices", "none"}
 	settings.GetEc2().Subnets, settings.GetEc2().Tags = []string{"subnet-b"}, []*volleyv1.Label{{Key: "team", Value: "all"}, {Key: "site", Value: "x"}}
 	pool := &volleyv1.Pool{Name: "base", Provider: settings, Scaling: &volleyv1.Scaling{MaxMachines: new(uint32(0)), BudgetPerDay: new(50.0)}}
 	if _, err := volleyv1.NewPoolServiceClient(h.conn).PutPool(t.Context(), &volleyv1.PutPoolRequest{Pool: pool}); err != nil {

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -47,6 +49,7 @@ func readOffers(ctx context.Context, c *client, settings *volleyv1.Provider, t *
 				offer := kind.newOffer()
 				offer.Name, offer.MaxRuntimeMs = o.Type+" "+o.Zone+" "+marketName(spot), settings.GetMaxRuntimeMs()
 				offer.Zone, offer.Spot, offer.PricePerHour = o.Zone, spot, price
+				proto.Merge(offer.GetSize(), settings.GetSize()) // its worker is told to offer just that
 				offers = append(offers, offer)
 			}
 		}
@@ -62,7 +65,8 @@ func readOffers(ctx context.Context, c *client, settings *volleyv1.Provider, t *
 }
 
 func isSmaller(t instanceType, least *volleyv1.Resources) bool {
-	return t.CPUs*1000 < least.GetCpuMilli() || t.MemoryMiB<<20 < least.GetMemoryBytes() || t.newOffer().GetSize().GetGpu() < least.GetGpu()
+	size := t.newOffer().GetSize()
+	return size.GetCpuMilli() < least.GetCpuMilli() || size.GetMemoryBytes() < least.GetMemoryBytes() || size.GetGpu() < least.GetGpu()
 }
 
 // marketName is spelled as in the API.

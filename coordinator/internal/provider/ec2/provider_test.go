@@ -36,7 +36,9 @@ func newFixture() *fixture {
 
 func (f *fixture) openProvider(t *testing.T) provider.Provider {
 	t.Helper()
-	return providertest.Backend{New: f.NewProvider, Settings: f.settings}.Open(t, "one", "pool")
+	p, err := f.NewProvider(provider.Config{Cluster: "one", Pool: "pool", Settings: f.settings})
+	must(t, err)
+	return p
 }
 
 // failCalls spoils the next calls of an action.
@@ -140,6 +142,7 @@ func TestOffers(t *testing.T) {
 func TestInstanceIsAsOffered(t *testing.T) {
 	f := newFixture()
 	f.ec2.InstanceTypes, f.ec2.Tags = []string{"g5"}, []*volleyv1.Label{{Key: "team", Value: "R&D <ü>"}}
+	f.settings.Size = &volleyv1.Resources{CpuMilli: 3000}
 	p := f.openProvider(t)
 	r := providertest.NewRequest(t, p, 0)
 	_, err := p.Start(t.Context(), r)
@@ -147,7 +150,7 @@ func TestInstanceIsAsOffered(t *testing.T) {
 	o, i := r.Launch.GetOffer(), f.Instances()[0]
 	tags := map[string]string{"team": "R&D <ü>", "volley:cluster": "one", "volley:pool": "pool", "volley:launch": r.Launch.GetId()}
 	size := []int64{o.GetSize().GetCpuMilli(), o.GetSize().GetMemoryBytes() >> 20, o.GetSize().GetGpu(), o.GetGpuMemoryBytes() >> 30}
-	want := []any{[]int64{4000, 15073, 1, 24}, "NVIDIA A10G", "g5.xlarge", "us-east-1b", true, tags, tags}
+	want := []any{[]int64{3000, 15073, 1, 24}, "NVIDIA A10G", "g5.xlarge", "us-east-1b", true, tags, tags}
 	if diff := cmp.Diff(want, []any{size, o.GetGpuModel(), i.Type, i.Zone, i.Spot, i.Tags, i.VolumeTags}); diff != "" {
 		t.Error(diff)
 	}
