@@ -37,7 +37,7 @@ func scalingText(p *volleyv1.Pool) string {
 	s := cmp.Or(p.GetScaling(), &volleyv1.Scaling{})
 	most := cmp.Or(s.MaxMachines, new(uint32(cmp.Or(len(p.GetProvider().GetSsh().GetHosts()), 10))))
 	idle := cmp.Or(s.IdleMs, new(int64(30_000)))
-	text := fmt.Sprintf("%d to %d machines, which end after %s without tasks", s.MinMachines, *most, spanOfMillis(*idle))
+	text := fmt.Sprintf("%d to %d machines, which end after %s without tasks", s.MinMachines, *most, millisText(*idle))
 	if s.MaxCpus > 0 {
 		text += fmt.Sprintf("; %d to %d CPUs", s.MinCpus, s.MaxCpus)
 	}
