@@ -128,12 +128,12 @@ func splitList(text string) []string { return strings.Fields(strings.ReplaceAll(
 
 func keepText(text string) (string, error) { return text, nil }
 
-func parseCount(text string) (uint32, error) {
+func parseCount[T uint32 | int64](text string) (T, error) {
 	n, err := strconv.ParseUint(text, 10, 31)
 	if err != nil {
 		return 0, errors.New("want a whole number from 0")
 	}
-	return uint32(n), nil
+	return T(n), nil
 }
 
 func parseAmount(text string) (float64, error) {
