@@ -411,7 +411,7 @@ func (p *Prepared) resolveProgram(lookup *runner.Lookup, spec *volleyv1.JobSpec)
 	if err != nil {
 		return
 	}
-	dir := spec.GetWorkdir()
+	dir := cmp.Or(p.podDir, spec.GetWorkdir())
 	if strings.ContainsRune(word, '/') && !filepath.IsAbs(word) && dir == "" {
 		return // relative to each task's directory; usually an input
 	}
