@@ -399,6 +399,44 @@ $(OPENMPI5)/installed:
 	micromamba create -q -y -p '$(OPENMPI5)' --override-channels -c conda-forge openmpi=5.0.11 mpi4py=4.1.1 python=3.14.8
 	touch '$@'
 
+# Of what `make dist` builds: a semantic version, and the name in the image's archive.
+VERSION ?= 0.0.0-dev
+IMAGE ?= localhost/volley:$(VERSION)
+
+# install-debian installs packages ($1) unless they are there.
+install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-remove --no-install-recommends $(1); } || \
+	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
+
+.PHONY: dist
+dist: dist-image dist-chart ## Build all that is distributed, into dist (VERSION=1.2.3)
+
+# Without cgo, since pods copy the program into any image.
+.PHONY: dist-image
+dist-image: ## Build the container image as an archive (Debian or Ubuntu; IMAGE=NAME:TAG)
+	@$(call install-debian,busybox-static ca-certificates)
+	CGO_ENABLED=0 $(GO) build -ldflags '-s -w -X main.release=v$(VERSION)' -o .bin/image/volley ./cmd/volley
+	mkdir -p dist && packaging/image/build .bin/image/volley '$(IMAGE)' >dist/volley-image.tar
+
+.PHONY: dist-chart
+dist-chart: ## Build the Helm chart
+	rm -rf .bin/helm && mkdir -p .bin dist && cp -R packaging/helm .bin/helm
+	sed 's/^version: .*/version: $(VERSION)/' packaging/helm/volley/Chart.yaml >.bin/helm/volley/Chart.yaml
+	tar -C .bin/helm -czf dist/volley-chart.tgz volley
+
+KUBERNETES := $(CURDIR)/.bin/kubernetes-1.34.3
+
+.PHONY: test-kubernetes
+test-kubernetes: dist-image dist-chart $(KUBERNETES)/installed ## Run the chart and pools on a real Kubernetes (Debian, root; needs micromamba)
+	@$(call install-debian,containerd runc containernetworking-plugins iproute2 openssl python3)
+	PATH="$(CURDIR)/.bin/image:$(KUBERNETES)/bin:$$PATH" test/kubernetes/with-cluster .bench/kubernetes '$(CURDIR)/test/kubernetes/scenarios' '$(IMAGE)'
+
+$(KUBERNETES)/installed:
+	@command -v micromamba >/dev/null || { echo 'micromamba is missing: see https://mamba.readthedocs.io'; exit 1; }
+	rm -rf '$(KUBERNETES)'
+	micromamba create -q -y -p '$(KUBERNETES)' --override-channels -c conda-forge kubernetes-server=1.34.3 kubernetes-node=1.34.3 \
+		kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4
+	touch '$@'
+
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for a short time (FUZZTIME=10s)
 	.ci/fuzz $(FUZZTIME)
@@ -427,4 +465,4 @@ $(GOLANGCI_LINT):
 
 .PHONY: clean
 clean: ## Remove everything that make built
-	rm -rf bin .bin examples/digits/train examples/images/classify examples/allreduce/allreduce examples/crawler/crawler examples/heat/heat examples/oracle/oracle
+	rm -rf bin .bin dist examples/digits/train examples/images/classify examples/allreduce/allreduce examples/crawler/crawler examples/heat/heat examples/oracle/oracle
