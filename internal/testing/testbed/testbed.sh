@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # testbed.sh ssh|slurm DIR PORT PORT PORT
 # Starts private servers, prints the variables for their clients and an empty line, and ends the servers at
-# the end of its input. Slurm needs root.
+# the end of its input. Slurm needs root. TESTBED_SHELL is the login shell of the hosts.
 set -eu
 kind=$1 dir=$2 ports=("${@:3}") client_path=$PATH
 PATH=$PATH:/usr/sbin
@@ -24,7 +24,7 @@ start_ssh() {
 	[ "$(id -u)" != 0 ] || mkdir -p /run/sshd
 	ssh-keygen -q -t ed25519 -N '' -f key
 	echo "testbed $(cat key.pub)" >known_hosts
-	echo 'printf Welcome; echo "stty: not a terminal" >&2; cd; exec sh -c "$SSH_ORIGINAL_COMMAND"' >login
+	echo 'printf Welcome; echo "stty: not a terminal" >&2; cd; exec "$LOGIN_SHELL" -c "$SSH_ORIGINAL_COMMAND"' >login
 	cat >sshd_config <<-END
 		ListenAddress 127.0.0.1:${ports[0]}
 		HostKey $dir/key
@@ -34,7 +34,7 @@ start_ssh() {
 		StrictModes no
 		MaxStartups 100
 		PidFile none
-		SetEnv HOME=$dir/home TMPDIR=$dir/tmp
+		SetEnv HOME=$dir/home TMPDIR=$dir/tmp LOGIN_SHELL=${TESTBED_SHELL:-sh}
 		ForceCommand exec sh $dir/login
 	END
 	cat >ssh_config <<-END
