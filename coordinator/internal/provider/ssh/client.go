@@ -83,7 +83,7 @@ func (c *client) runWithTunnel(ctx context.Context, launchID, call string) (answ
 	if c.tunnelTo == "" {
 		return c.runFunction(ctx, launchID, call)
 	}
-	socket := c.prefix + rand.Text()
+	socket := c.prefix + launchID + "." + rand.Text()
 	forward := "-R" + socket + ":" + c.tunnelTo
 	defer c.cancelForward(forward)
 	return c.runFunction(ctx, launchID, "socket="+socket+"\n"+call, "-oClearAllForwardings=no", forward)

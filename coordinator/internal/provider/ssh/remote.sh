@@ -15,13 +15,13 @@ is_alive() {
 
 # probe PROGRAM
 probe() {
+	[ -S "$socket" ] && rm -f "$socket" && answer tunnel yes
 	unset OMP_NUM_THREADS OMP_THREAD_LIMIT # nproc obeys them
 	answer platform "$(uname -sm)"
 	answer cpus "$(nproc || getconf _NPROCESSORS_ONLN)"
 	answer memory "$(sysctl -n hw.memsize || awk '/^MemTotal/ { printf "%.0f", $2 * 1024 }' /proc/meminfo)"
 	nvidia-smi --query-gpu=memory.total,name --format=csv,noheader,nounits | while read -r gpu; do answer gpu "$gpu"; done
 	for path in "$prefix"*; do is_ours "$path" && answer launch "${path#"$prefix"}"; done
-	[ -S "$socket" ] && answer tunnel yes && rm -f "$socket"
 	check_program "$1"
 } 2>/dev/null
 
@@ -72,5 +72,6 @@ stop() {
 	tenths=0
 	while is_alive && [ $((tenths += 1)) -lt 200 ]; do sleep 0.1; done
 	is_alive && kill -9 "$pid"
+	rm -f "$dir".* # sockets of sessions that were cut off
 	if is_ours "$dir"; then rm -rf "$dir"; fi
 }
