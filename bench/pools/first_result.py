@@ -64,7 +64,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--volley", default=str(ROOT / "bin/volley"))
     args = parser.parse_args()
-    pools = {"SSH, with the copy": "ssh:gpu1", "SSH": "ssh:gpu1", "Slurm": "slurm", "Dask-jobqueue on Slurm": None}
+    pools = {"SSH, with the copy": "ssh:gpu1", "SSH": "ssh:gpu1", "Slurm": "slurm --join 127.0.0.1", "Dask-jobqueue on Slurm": None}
     rounds = []
     with start_testbed("ssh") as hosts, start_testbed("slurm"):
         for _ in range(args.rounds):
