@@ -76,7 +76,10 @@ type Agent struct {
 	detachOnce sync.Once
 	closeOnce  sync.Once
 	closeErr   error
-	exitReason string
+
+	// Set by Run.
+	exitReason      string
+	coordinatorGone bool // it is lost, or refuses this worker
 }
 
 // New prepares a worker: it locks the data directory, kills what the tasks of a crashed agent left running
@@ -229,7 +232,7 @@ func (a *Agent) openProcesses() error {
 		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
 		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots, InPod: c.InPod,
 		ArchiveOutput: c.OutputStore != "" || c.UseCoordinatorStore, ArchiveEvery: c.storeOutputEvery,
-		Devices: a.devs, Logger: a.log, SharesSignals: c.Launch != "",
+		Devices: a.devs, Logger: a.log, Launched: c.Launch != "",
 		Agent: executor.Agent{
 			HasBacklog:        a.sched.hasBacklog,
 			JobID:             a.sched.jobID,
@@ -331,7 +334,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var err error
 	select {
 	case cause := <-unneeded:
-		a.exitReason, err = cause.reason, cause.err
+		a.exitReason, a.coordinatorGone, err = cause.reason, cause.err != nil, cause.err
 		a.shutdown(true)
 	case <-ctx.Done():
 		a.shutdown(true)
@@ -346,6 +349,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.log.Error("worker has lost its data directory", "error", err)
 		a.shutdown(false)
 	case err = <-refused:
+		a.coordinatorGone = true
 		a.log.Error("coordinator refuses this worker", "error", rpcErrorText(err))
 		a.shutdown(false)
 	}
@@ -417,6 +421,9 @@ func (a *Agent) storeLastOutput() {
 	limit := lastOutputTimeout
 	if end := a.machine.nearEnd.Load(); end != nil {
 		limit = min(max(time.Until(*end)-byeMargin, byeMargin), saver.FinalCommitTimeout)
+	}
+	if a.cfg.UseCoordinatorStore && a.coordinatorGone {
+		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

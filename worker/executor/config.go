@@ -60,8 +60,9 @@ type Config struct {
 	SocketDir        string
 	RemoteShell      string
 	UseBaseEnvOfJobs bool
-	// SharesSignals: whoever ends the worker may send SIGTERM to its tasks as well, and first.
-	SharesSignals  bool
+	// Launched: a pool has started the worker. Whoever ends it may send SIGTERM to its tasks as well, and first.
+	// No process of a task outlives it.
+	Launched       bool
 	MaxOutputBytes int64
 	MinFreeBytes   int64
 	Retention      time.Duration

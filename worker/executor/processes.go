@@ -300,6 +300,9 @@ func (p *Processes) Close() error {
 	}
 	_ = p.proxy.Close() // only listeners that no task needs any more
 	// Every task has been waited for. Only processes that tasks were allowed to leave behind still run.
+	if p.cfg.Launched {
+		defer killLeftovers(p.log, []string{p.identity.supervised()})
+	}
 	switch {
 	case p.Supervisor == nil:
 		return errors.Join(p.Output.Close(), p.closeRunner(), p.sockets.Close(), p.identity.markStopped())

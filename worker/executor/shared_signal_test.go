@@ -24,7 +24,7 @@ func TestFailureWaitsForTheWorkersOwnSignal(t *testing.T) {
 		"not launched":    {Result{Outcome: failed, ExitCode: 143}, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			slot, task := &Slot{p: &Processes{cfg: &Config{SharesSignals: tt.shares}}}, &Task{}
+			slot, task := &Slot{p: &Processes{cfg: &Config{Launched: tt.shares}}}, &Task{}
 			defer time.AfterFunc(time.Second, func() { task.Stop("worker is leaving") }).Stop()
 			slot.awaitSharedSignal(task, &tt.result)
 			if task.IsStopped() != tt.stopped {

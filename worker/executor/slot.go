@@ -764,7 +764,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 // send SIGTERM to all processes, in any order. If the worker stops the task meanwhile, it has not failed. A program
 // may catch the signal and exit with any code, so all failures wait, but the others only a tenth of their run time.
 func (s *Slot) awaitSharedSignal(t *Task, r *Result) {
-	if !s.p.cfg.SharesSignals || r.Outcome != volleyv1.Outcome_OUTCOME_FAILED {
+	if !s.p.cfg.Launched || r.Outcome != volleyv1.Outcome_OUTCOME_FAILED {
 		return
 	}
 	const exitBySIGTERM = 128 + 15
