@@ -244,6 +244,8 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	switch {
 	case err != nil || dir == "" || len(attempts) == 0:
 		return ""
+	case strings.Contains(dir, "/"+launchDirPrefix):
+		return "the tasks' directories are deleted when their machines end: `outputs` keeps files"
 	case job.GetSize() > 1:
 		return fmt.Sprintf("a directory for each task: `volley results %s --dirs` lists them", job.Id)
 	}

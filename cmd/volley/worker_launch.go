@@ -27,9 +27,9 @@ import (
 const (
 	// defaultLostExit outlasts the reboot of a coordinator.
 	defaultLostExit = duration(5 * time.Minute)
-	// launchDirPattern is the name of a launched worker's data directory.
-	launchDirPattern = "volley-launched-*"
-	maxTokenBytes    = 1024
+	// launchDirPrefix begins the name of a launched worker's data directory.
+	launchDirPrefix = "volley-launched-"
+	maxTokenBytes   = 1024
 )
 
 // launchOptions are the flags with which a pool starts a worker.
@@ -108,7 +108,7 @@ func makeLaunchDir(parent string, mode os.FileMode) (string, error) {
 	if err := os.MkdirAll(parent, mode); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(parent, launchDirPattern)
+	dir, err := os.MkdirTemp(parent, launchDirPrefix)
 	if err != nil {
 		return "", err
 	}
@@ -121,7 +121,7 @@ func removeAbandonedLaunchDirs(ctx context.Context, parent string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	// A worker writes this file once it has its lock.
-	started, _ := filepath.Glob(filepath.Join(parent, launchDirPattern, "pid"))
+	started, _ := filepath.Glob(filepath.Join(parent, launchDirPrefix+"*", "pid"))
 	for _, path := range started {
 		dir := filepath.Dir(path)
 		info, err := os.Lstat(dir)
