@@ -59,11 +59,14 @@ func (n *Need) Shape() (shape *state.Shape, tasks int64) {
 func (n *Need) String() string {
 	shape := n.group.nodeShape()
 	shape.Memory *= int64(n.group.ranksPerNode)
-	if n.Job.Place.Any() {
+	if p := n.Job.Spec.GetPlacement(); p.GetZone() == "" && len(p.GetLabels()) == 0 {
 		return formatShape(shape, false)
 	}
 	return formatShape(shape, false) + " on a node " + n.Job.Place.String()
 }
+
+// FormatCapacity describes what a worker has.
+func FormatCapacity(w *state.Worker) string { return formatShape(w.Capacity, false) }
 
 // SlotsIn returns how many slots fit into the room.
 func (n *Need) SlotsIn(room *state.Room) uint64 {

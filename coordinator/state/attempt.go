@@ -117,8 +117,7 @@ func applyMachineLife(launch *volleyv1.Launch, w *Worker, e *attemptEnd) {
 	usable := life - w.Machine().GetStoppingMs() - (launch.GetJoinedAt() - launch.GetStartedAt())
 	if life > 0 && int64(e.durationUS/1000) >= usable/10*9 {
 		e.uncharged, e.drained = false, false
-		e.status = "The task takes longer than a machine of pool " + launch.GetPool() + " lives"
-		e.detail = "give the pool a longer --time, or the job a `checkpoint`"
+		e.status = "The task takes longer than a machine of pool " + launch.GetPool() + " lives: give the pool a longer --time, or the job a `checkpoint`"
 	}
 }
 

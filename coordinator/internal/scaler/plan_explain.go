@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -116,5 +117,14 @@ func describeMisfit(b *bid) string {
 	if b.avoidsGPUs {
 		return "has no machine without GPUs for " + b.need.String()
 	}
-	return "has no machine for " + b.need.String()
+	shape, _ := b.need.Shape()
+	largest := slices.MaxFunc(b.pool.kinds, func(x, y *machineKind) int {
+		first, second := x.offer.GetSize(), y.offer.GetSize()
+		return cmp.Or(cmp.Compare(min(first.GetGpu(), shape.GPU), min(second.GetGpu(), shape.GPU)), cmp.Compare(first.GetCpuMilli(), second.GetCpuMilli()))
+	})
+	text := "has no machine for " + b.need.String()
+	if w, isGuess := largest.predictWorker(b.need); b.culprit == nil && !isGuess {
+		text += fmt.Sprintf("; the largest, %s, has %s", w.Name(), scheduler.FormatCapacity(w))
+	}
+	return text
 }

@@ -68,7 +68,7 @@ func TestPlanForEmptyPool(t *testing.T) {
 		"concurrency":     {cloud, nil, 99, &spec{Concurrency: 2}, "small", ""},
 		"memory":          {cloud, nil, 1, &spec{Resources: sized(1, 9, 0)}, "large", ""},
 		"exclusive":       {cloud, nil, 2, &spec{Resources: &volleyv1.Resources{Exclusive: true}}, "small small", ""},
-		"too large":       {cloud, nil, 1, &spec{Resources: sized(17, 0, 0)}, "", "MISCONFIGURED BLOCK_CAUSE_NODE_SIZE job 1 cannot start: pool p has no machine for 17 CPUs"},
+		"too large":       {cloud, nil, 1, &spec{Resources: sized(17, 0, 0)}, "", "MISCONFIGURED BLOCK_CAUSE_NODE_SIZE job 1 cannot start: pool p has no machine for 17 CPUs; the largest, large, has 16 CPUs"},
 		"GPU shares":      {cloud, nil, 5, gpu(&volleyv1.GpuRequest{ShareMilli: 250}), "t4 t4", ""},
 		"GPU model":       {cloud, nil, 1, gpu(&volleyv1.GpuRequest{Model: "a100"}), "a100", ""},
 		"GPU memory":      {cloud, nil, 1, gpu(&volleyv1.GpuRequest{MemoryBytes: 20 << 30}), "a100", ""},

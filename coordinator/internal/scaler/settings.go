@@ -61,6 +61,9 @@ func CheckSettings(pool *volleyv1.Pool) error {
 			return fmt.Errorf("pool.%s %v: want 0 to %.0f", field.name, field.value, field.most)
 		}
 	}
+	if ms := p.GetMaxRuntimeMs(); ms > 0 && ms <= 60_000 {
+		return fmt.Errorf("pool.provider.max_runtime_ms %d (--time): want more than a minute, since a worker starts no task in its last minute", ms)
+	}
 	if size := proto.Size(p); size > maxSettingsBytes {
 		return fmt.Errorf("pool.provider has %d bytes, at most %d are allowed", size, maxSettingsBytes)
 	}
