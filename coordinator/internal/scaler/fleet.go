@@ -187,7 +187,8 @@ func (f *fleet) listLaunches(r *round) {
 func (f *fleet) sweepOneLaunch(r *round) {
 	for id, status := range f.listed {
 		endedAt, wasEnded := f.endedAt[id]
-		if isLiveLaunch(r.st, id) || wasEnded && (status.Phase == provider.Ended || f.listedAt.Sub(endedAt) < listDelay) {
+		wasLiveWhenListed := r.st.Launch(id).GetEndedAt() >= f.listedAt.UnixMilli()
+		if isLiveLaunch(r.st, id) || wasLiveWhenListed || wasEnded && (status.Phase == provider.Ended || f.listedAt.Sub(endedAt) < listDelay) {
 			continue
 		}
 		f.callProvider(r, "end", &f.sweepCall, func(ctx context.Context, p provider.Provider) error { return p.End(ctx, id) }, func(err error) {
