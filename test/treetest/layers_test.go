@@ -130,7 +130,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/job/definition", "internal"},
-		testsAbove: []string{"worker", "worker/output", "coordinator", "coordinator/api"}, tests: []string{"client", "internal/aws/awsstack"},
+		testsAbove: []string{"worker", "worker/output", "coordinator", "coordinator/api", "coordinator/internal/provider"}, tests: []string{"client", "internal/aws/awsstack"},
 		reason: "a second face on the same commands, never a second engine",
 	},
 	{
@@ -222,12 +222,22 @@ var layers = []layer{
 		reason: "it decides on steps, and submits their jobs through an interface",
 	},
 	{
+		folder: "coordinator/internal/provider",
+		allow:  []string{"sharding", "proto", "internal"},
+		reason: "a provider starts what it is told to, and knows no state",
+	},
+	{
+		folder: "coordinator/internal/scaler",
+		allow:  []string{"proto", "internal", "coordinator/state", "coordinator/scheduler", "coordinator/engine", "coordinator/internal/provider"},
+		reason: "it decides on machines and calls providers, and knows no session",
+	},
+	{
 		folder: "coordinator/api",
 		allow: []string{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules",
+			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
 			"coordinator/internal/livehistory",
 			"coordinator/auth",
 		},
@@ -335,7 +345,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator", allow: []string{
-			"coordinator/internal/workerstore",
+			"coordinator/internal/scaler", "coordinator/internal/workerstore",
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
