@@ -20,7 +20,7 @@ start)
 list)
 	for launch in *; do
 		for pid in $(cat "$launch" 2>/dev/null); do
-			if is_running "$launch" "$pid"; then echo "$launch started"; fi
+			if is_running "$launch" "$pid"; then echo "$launch started"; else echo "$launch ended"; fi
 		done
 	done
 	;;

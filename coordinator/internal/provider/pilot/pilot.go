@@ -60,6 +60,9 @@ func New(cfg provider.Config) (_ provider.Provider, err error) {
 	}
 	p.binary, p.filePrefix = cmp.Or(cfg.Settings.GetBinary(), own), filepath.Join(cache, "volley", "pilots", p.namePrefix)
 	p.options.allocation = p.options.withDefaults(allocationOf(cfg.Settings.GetSize(), 0, cfg.Settings.GetMaxRuntimeMs()))
+	if seconds := p.options.seconds; seconds > 0 && seconds < 120 {
+		return nil, fmt.Errorf("a time of %ds: want at least 2 minutes, since a worker takes no task in its last minute", seconds)
+	}
 	return p, nil
 }
 

@@ -135,7 +135,7 @@ func TestPilotOptions(t *testing.T) {
 	}
 	for part, settings := range map[string]*volleyv1.Provider{
 		"--array": slurmSettings("-a 1-4"), "job.sh": slurmSettings("-c 2 job.sh"), "one number": slurmSettings("-N 2-4"),
-		"-N": pbsSettings("-N mine"), "select=2": pbsSettings("-l nodes=1:ppn=4"),
+		"2 minutes": slurmSettings("-t 1:00"), "-N": pbsSettings("-N mine"), "select=2": pbsSettings("-l nodes=1:ppn=4"),
 	} {
 		_, err := pilot.New(provider.Config{Settings: settings})
 		wantError(t, err, nil, part)

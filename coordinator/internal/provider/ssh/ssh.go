@@ -80,6 +80,7 @@ func (p *sshProvider) Offers(ctx context.Context) ([]*volleyv1.Offer, error) {
 	for i, probe := range p.beginProbes() {
 		offer := &volleyv1.Offer{Name: p.hosts[i].name, MaxMachines: 1, PricePerHour: p.Settings.GetPricePerHour(), MaxRuntimeMs: p.Settings.GetMaxRuntimeMs()}
 		if found, err := probe.wait(ctx); err != nil {
+			p.Log.Warn("an SSH host cannot be used now", "host", offer.Name, "error", err)
 			silent = append(silent, offer)
 		} else {
 			setProbedSize(offer, found)
