@@ -77,7 +77,7 @@ type Config struct {
 	// HoldSchedules keeps schedules from firing, in a coordinator that runs only as long as a command.
 	HoldSchedules bool
 	// WantedPools is asked several times a second while a pool has a provider. Its result says which pools may have
-	// machines now. Nil: all.
+	// machines now; while that is nil, none is started or ended. Nil: all may.
 	WantedPools func() func(pool string) bool
 	// LeaveNotifications leaves those that earlier leaders have not delivered to a later one.
 	LeaveNotifications bool

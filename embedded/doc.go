@@ -13,6 +13,7 @@
 //	  submit         held between planning a job and submitting it
 //	  images-lock    held by volley image while no worker runs
 //	  pools/         a lock for each pool, shared by the commands that want its machines
+//	  pools-lock     held while those are examined
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //

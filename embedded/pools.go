@@ -9,6 +9,9 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/gofrs/flock"
 )
@@ -17,7 +20,7 @@ import (
 const RunPoolPrefix = "on."
 
 // HoldPool lets a pool of the state directory have machines until the result is closed or this process dies, whoever
-// owns the directory meanwhile. Several may hold a pool. Before Open, it keeps the machines of a killed process.
+// owns the directory meanwhile. Several may hold a pool. Up to Config.Before, it keeps the machines of a killed process.
 func HoldPool(ctx context.Context, dir, pool string) (io.Closer, error) {
 	d := directory(dir)
 	if err := d.prepare(); err != nil {
@@ -37,8 +40,24 @@ func newPoolLock(d directory, pool string) *flock.Flock {
 	return flock.New(d.path("pools/"+pool), flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
 }
 
-// findWantedPools is coordinator.Config.WantedPools.
+// watchWantedPools returns coordinator.Config.WantedPools. An owner that only prints a list and exits leaves the
+// machines of a killed run alone: it could not see them to their end, and the run may be continued.
+func watchWantedPools(d directory, owner *endpoint, isOpen *atomic.Bool) func() func(pool string) bool {
+	const listingTime = 3 * time.Second
+	firstAsked := sync.OnceValue(time.Now)
+	return func() func(string) bool {
+		if !isOpen.Load() || !owner.Worker && time.Since(firstAsked()) < listingTime {
+			return nil
+		}
+		return findWantedPools(d, owner)
+	}
+}
+
 func findWantedPools(d directory, owner *endpoint) func(pool string) bool {
+	// One at a time: trying a lock looks to others like holding it.
+	turn := flock.New(d.path("pools-lock"), flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
+	_ = turn.Lock() // without it, machines end a moment later
+	defer turn.Close()
 	isHeld := map[string]bool{}
 	files, _ := os.ReadDir(d.path("pools")) // it is missing until a pool is held
 	for _, file := range files {

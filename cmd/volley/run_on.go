@@ -30,14 +30,15 @@ func parseRunTarget(o runOptions) (*volleyv1.Pool, error) {
 }
 
 // holdPoolsOfJobs gets machines for the unfinished jobs of .volley that name a pool.
-func holdPoolsOfJobs(ctx context.Context, s *session, machines *pools.Run, ids []string) error {
-	if s.embedded == nil {
-		return nil
+func holdPoolsOfJobs(ctx context.Context, a *app, c *client.Client, machines *pools.Run, ids ...string) error {
+	dir, err := a.stateDir(false)
+	if err != nil {
+		return err
 	}
 	for _, id := range ids {
-		d, err := s.Job(ctx, client.Ref{ID: id})
+		d, err := c.Job(ctx, client.Ref{ID: id})
 		if err == nil && !client.Terminal(d.GetJob().GetState()) {
-			err = machines.Hold(ctx, s.embedded.Dir(), d.GetSpec())
+			err = machines.Hold(ctx, dir, d.GetSpec())
 		}
 		if err != nil {
 			return err

@@ -42,11 +42,13 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	if err != nil {
 		return err
 	}
+	var machines pools.Run
 	own := &embedded.OwnJobs{}
 	n := sessionOptions{worker: true, ownJobs: own, before: func(ctx context.Context, c *client.Client) error {
 		for _, name := range names { // errors are reported below
 			if ref, err := c.Resolve(ctx, name); err == nil {
 				own.Add(ref.ID)
+				_ = holdPoolsOfJobs(ctx, a, c, &machines, ref.ID) // in time to keep the machines of a killed run
 			}
 		}
 		return nil
@@ -58,15 +60,14 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	var ids []string
 	defer s.closeWithError(&err)
 	defer func() { handOverJobs(ctx, a, s, n, &err, ids...) }()
+	defer releaseMachines(ctx, a, s, &machines)
 	if err := s.retryOnRejoin(ctx, n, func() (err error) {
 		ids, err = resolveJobIDs(ctx, s, a.err, "wait", names)
+		if err == nil && s.embedded != nil {
+			err = holdPoolsOfJobs(ctx, a, s.Client, &machines, ids...)
+		}
 		return err
 	}); err != nil {
-		return err
-	}
-	var machines pools.Run
-	defer releaseMachines(ctx, a, s, &machines)
-	if err := s.retryOnRejoin(ctx, n, func() error { return holdPoolsOfJobs(ctx, s, &machines, ids) }); err != nil {
 		return err
 	}
 	f := followOptions{session: n}

@@ -106,18 +106,16 @@ func (r *Run) Release() bool {
 // process. It calls onWait once if there are any. After some minutes it fails, and names those that are left.
 func AwaitEnd(ctx context.Context, in *embedded.Instance, onWait func(machines uint32)) error {
 	for begin, round := time.Now(), 0; ; round++ {
+		if err := clock.Sleep(ctx, pollInterval); err != nil { // first, for a launch that was decided before the release
+			return err
+		}
 		pools, err := in.Client().Pools(ctx)
 		if err != nil {
 			return err
 		}
-		// Ask twice: the coordinator's own look at a lock seems to hold it.
-		wasWanted := in.WantedPools()
-		if err := clock.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
 		isWanted, machines, last := in.WantedPools(), uint32(0), ""
 		for _, p := range pools {
-			if name := p.GetPool().GetName(); p.GetMachines() > 0 && (!isWanted(name) || !wasWanted(name)) {
+			if name := p.GetPool().GetName(); p.GetMachines() > 0 && !isWanted(name) {
 				machines, last = machines+p.GetMachines(), name
 			}
 		}

@@ -37,7 +37,8 @@ type Config struct {
 	JoinAddrs func() []string
 	// Listen replaces these three where they are made on demand. It is called for each launch.
 	Listen func(*volleyv1.Provider) (Endpoint, error)
-	// WantedPools is called before each round. A pool for which its result is false has no machines. Nil: all may.
+	// WantedPools is called before each round. A pool for which its result is false has no machines, and a
+	// nil result puts the round off. Nil: all may have machines.
 	WantedPools func() func(pool string) bool
 	// Dir has a directory for each pool.
 	Dir string

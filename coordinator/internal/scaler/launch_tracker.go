@@ -106,9 +106,16 @@ func (t *launchTracker) readList() {
 	case age < 0 || t.isGone() || t.launch.State == launchRequested: // a Start that was cut off may have more to do
 	case isListed:
 		t.status, t.wasListed = &status, true
-	case t.wasListed || age >= listDelay:
+	case t.wasListed || age >= listDelay || t.mustBeListed():
 		t.status = &provider.Status{Phase: provider.Ended, Reason: "its provider does not list it"}
 	}
+}
+
+// mustBeListed spares a restarted coordinator the wait for machines that have gone meanwhile. EC2 may list late even
+// those whose workers have joined, and an SSH host that is still wanted gets time to answer.
+func (t *launchTracker) mustBeListed() bool {
+	settings := t.fleet.settings
+	return t.isInherited && t.launch.JoinedAt != 0 && settings.GetEc2() == nil && (settings.GetSsh() == nil || t.launch.State == launchEnding)
 }
 
 func (t *launchTracker) followRequest(r *round) *journalv1.LaunchChange {

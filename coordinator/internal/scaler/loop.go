@@ -69,6 +69,9 @@ func (l *loop) runRound(ctx context.Context) *round {
 	r := &round{}
 	if l.driver.cfg.WantedPools != nil {
 		r.isWanted = l.driver.cfg.WantedPools()
+		if r.isWanted == nil {
+			return &round{interval: wantedInterval}
+		}
 	}
 	err := l.driver.engine.View(ctx, func(st *state.State) {
 		r.st, r.now = st, time.Now()
