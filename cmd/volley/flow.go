@@ -120,6 +120,9 @@ func withSteps(ctx context.Context, s *session, job *volleyv1.Job, object render
 	if err != nil {
 		return nil, err
 	}
+	if cost := progress.FlowCost(flow); cost > 0 {
+		object = append(object, render.Field{Name: "cost", Value: cost})
+	}
 	return append(object, slices.DeleteFunc(render.Message(flow), func(f render.Field) bool { return f.Name == "job" })...), nil
 }
 

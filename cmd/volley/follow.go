@@ -35,8 +35,8 @@ type followOptions struct {
 	style render.Style
 	// stopping shows the job as stopping, and suppresses reports of failed tasks.
 	stopping bool
-	// onPool ends a job that its pool can never run, although other nodes may join.
-	onPool bool
+	// pool is that of --on. A job that it can never run is ended, although other nodes may join.
+	pool string
 	// stop ends the follow when it returns true.
 	stop func(*volleyv1.Job) bool
 	// output prints the output of the tasks, unless it is nil.
@@ -109,7 +109,7 @@ func followUntilDisconnect(ctx context.Context, s *session, id string, f followO
 	if f.view != nil {
 		view = f.view()
 	}
-	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, OnlyNode: f.onPool || s.embedded != nil && s.embedded.OnlyNode()}
+	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, OnlyNode: f.pool != "" || s.embedded != nil && s.embedded.OnlyNode()}
 	if s.embedded != nil {
 		p.WorkRoot = s.embedded.WorkRoot()
 	}
@@ -172,7 +172,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
-		r.Files = taskFiles(ctx, s, job)
+		r.Files = taskFiles(ctx, s, job, s.embedded != nil && spec.GetPlacement().GetPool() == "")
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
 		r.Remarks = e.Remarks
@@ -232,12 +232,12 @@ func firstFailedRecords(ctx context.Context, s *session, job *volleyv1.Job) (lis
 }
 
 // taskFiles describes where a job's tasks have left files, or is empty if there are none.
-func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
-	if s.embedded != nil && !job.GetMultiNodeSweep() {
+func taskFiles(ctx context.Context, s *session, job *volleyv1.Job, isLocal bool) string {
+	if isLocal && !job.GetMultiNodeSweep() {
 		return localFiles(ctx, s, job)
 	}
 	d, err := s.Job(ctx, client.ChildRef(job, 0))
-	if s.embedded != nil && s.embedded.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
+	if isLocal && s.embedded.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
 		return ""
 	}
 	dir, attempts := d.GetChild().GetWorkdir(), d.GetChild().GetAttempts()

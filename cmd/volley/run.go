@@ -158,7 +158,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	o.from.Pool = target.GetName()
+	o.from.Pool, r.options.from.Pool = target.GetName(), target.GetName()
 	l, err := loadJob(ctx, a, &o.from)
 	if o.from.Stdin != "" {
 		defer os.Remove(o.from.Stdin) // best effort
@@ -329,7 +329,10 @@ func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
 // remaining work must be submitted again.
 func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
 	mine := id == r.ownJobID
-	f := followOptions{session: r.sessionOptions, output: r.output, onPool: mine && r.options.on != ""}
+	f := followOptions{session: r.sessionOptions, output: r.output}
+	if mine {
+		f.pool = r.options.from.Pool
+	}
 	switch {
 	case !r.options.watch || r.messages == io.Discard:
 	case r.output != nil:

@@ -37,7 +37,11 @@ type FlowPicture struct {
 
 // Summary is the state of the flow, its graph, and the commands that send the events that it waits for.
 func (p FlowPicture) Summary(now time.Time) string {
-	text := titleLine(p.Style, p.Flow.GetJob(), now) + "\n  " + stepCountsText(p.Flow) + "\n\n" + p.table(now)
+	text := titleLine(p.Style, p.Flow.GetJob(), now) + "\n  " + stepCountsText(p.Flow)
+	if cost := FlowCost(p.Flow); cost > 0 {
+		text += "\n  cost " + render.Money(cost)
+	}
+	text += "\n\n" + p.table(now)
 	if hints := eventHints(p.Flow); len(hints) > 0 {
 		text += "\n" + strings.Join(hints, "\n") + "\n"
 	}
@@ -242,4 +246,14 @@ func stepLine(s *volleyv1.StepStatus, now time.Time) string {
 		line += " in " + stepTime(s, now)
 	}
 	return strings.TrimSuffix(line+": "+stepDetails(s), ": ")
+}
+
+// FlowCost adds up the cost of the steps that were not done before.
+func FlowCost(flow *volleyv1.GetFlowResponse) (cost float64) {
+	for _, step := range flow.GetSteps() {
+		if !step.GetKept() {
+			cost += step.GetJob().GetCost().GetTotal()
+		}
+	}
+	return cost
 }

@@ -64,6 +64,8 @@ type Follower struct {
 	// OnlyNode means that no further node can join. Follow then returns an UnschedulableError for a
 	// job that no node can run, instead of waiting.
 	OnlyNode bool
+	// Pool is the one whose machines are reported, or empty.
+	Pool string
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
 	WorkRoot string
@@ -73,6 +75,7 @@ type Follower struct {
 	wait          waitTracker
 	stall         stallTracker
 	curves        curveCache
+	machines      machineTracker
 	reportedKinds map[string]bool
 	best          *volleyv1.Child
 	// seenFailed is the number of failed tasks at the last fetch.
@@ -136,6 +139,9 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		now := time.Now()
+		if news := f.machines.fetchNews(ctx, f.Client, f.Pool, job, now); news != "" && !f.Stopping {
+			f.View.Note(news)
+		}
 		if job.GetFlow() {
 			if err := f.showFlow(ctx, job, now); err != nil {
 				return job, err
