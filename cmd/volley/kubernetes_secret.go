@@ -16,6 +16,7 @@ func newKubernetesSecretCommand(a *app) *cobra.Command {
 	var isSet bool
 	c := &cobra.Command{
 		Use: "kubernetes-secret NAME KEY", Hidden: true, Short: "Print a value of a Secret, or nothing if it has none", Args: cobra.ExactArgs(2),
+		Long: "Print a value of a Secret, or nothing if it has none.\n" + exitHelp("kubernetes-secret"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			api, path, key := kubeapi.New("", "", ""), "secrets/"+url.PathEscape(args[0]), args[1]
 			defer api.Close()
