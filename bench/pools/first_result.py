@@ -33,7 +33,7 @@ def start_testbed(kind: str) -> Iterator[Path]:
     with contextlib.ExitStack() as sockets:
         ports = [str(sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]) for _ in range(3)]
     with tempfile.TemporaryDirectory() as folder:
-        command = [str(ROOT / "internal/testing/testbed/testbed.sh"), kind, folder, *ports]
+        command = [str(ROOT / "internal/testing/hoststest/testbed.sh"), kind, folder, *ports]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as servers:
             assert servers.stdout
             while (line := servers.stdout.readline()) != "\n":

@@ -13,7 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/command"
-	"github.com/volley-batch/volley/internal/testing/testbed"
+	"github.com/volley-batch/volley/internal/testing/hoststest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,7 +34,7 @@ func writeProgram(t *testing.T, path, content string) string {
 	return path
 }
 
-func workersOf(launchID string) map[int]string { return testbed.Processes("fake-worker " + launchID) }
+func workersOf(launchID string) map[int]string { return hoststest.Processes("fake-worker " + launchID) }
 
 func killProcesses(processes map[int]string) {
 	for pid := range processes {
@@ -49,12 +49,12 @@ func newBackend(t *testing.T, open func(provider.Config) (provider.Provider, err
 		New: open, Settings: settings, Refused: refused,
 		Machines: func(id string) int { return len(workersOf(id)) },
 		Crash:    func(id string) { killProcesses(workersOf(id)) },
-		Public:   func() string { return fmt.Sprint(testbed.Processes("")) },
+		Public:   func() string { return fmt.Sprint(hoststest.Processes("")) },
 	}
 }
 
-func enterTestbed(t *testing.T, kind string) *testbed.Testbed {
-	bed := testbed.Start(t, kind)
+func enterTestbed(t *testing.T, kind string) *hoststest.Testbed {
+	bed := hoststest.Start(t, kind)
 	if bed != nil {
 		for _, variable := range bed.Env {
 			name, value, _ := strings.Cut(variable, "=")

@@ -16,8 +16,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/ssh"
+	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
-	"github.com/volley-batch/volley/internal/testing/testbed"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -91,7 +91,7 @@ func TestSSH(t *testing.T) {
 		awaitTunnel(t, socket, "first")
 		session, err := os.Readlink(socket)
 		must(t, err)
-		killProcesses(testbed.Processes("-R" + session))
+		killProcesses(hoststest.Processes("-R" + session))
 		waittest.Until(t, "another session", func() bool { now, _ := os.Readlink(socket); return now != session })
 		awaitTunnel(t, socket, "first")
 
