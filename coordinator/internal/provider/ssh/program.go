@@ -3,6 +3,7 @@
 package ssh
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -85,10 +86,11 @@ func (p program) copyTo(ctx context.Context, c *client) error {
 	defer file.Close()
 	reader, writer := io.Pipe()
 	go func() {
-		compressor, _ := gzip.NewWriterLevel(writer, gzip.BestSpeed) // the level is valid
+		buffered := bufio.NewWriterSize(writer, 256<<10)               // gzip writes a few hundred bytes at a time
+		compressor, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
 		_, err := io.Copy(compressor, file)
 		if err == nil {
-			err = compressor.Close()
+			err = errors.Join(compressor.Close(), buffered.Flush())
 		}
 		writer.CloseWithError(err)
 	}()
