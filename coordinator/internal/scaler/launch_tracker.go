@@ -29,6 +29,8 @@ const (
 const (
 	// listDelay is how long a provider may take to list a launch.
 	listDelay = time.Minute
+	// podStatusDelay is how long a list may take to show that a pod has ended.
+	podStatusDelay = 10 * time.Second
 	// returnTime is for a lost worker to connect again, or to be restarted.
 	returnTime = time.Minute
 	// exitTime is for a drained worker to upload its logs and checkpoints.
@@ -245,7 +247,7 @@ func (t *launchTracker) followRunning(r *round, workers []*state.Worker) *journa
 		return w.Status == state.NodeLeft && (hasLived || w.SlotChanges() > 0 || w.Drain() != nil)
 	}) {
 		t.noteSuccess(r.now)
-		return &journalv1.LaunchChange{State: launchEnding, Reason: "its worker has left"}
+		return t.followDeparture(r)
 	}
 	reason := workerGoneReason
 	if t.isGone() {
@@ -260,6 +262,17 @@ func (t *launchTracker) followRunning(r *round, workers []*state.Worker) *journa
 		t.fleet.health.noteRefusal(t.offerName(), reason, r.now)
 	}
 	return &journalv1.LaunchChange{State: launchEnding, Reason: reason, MachinesGone: t.isGone()}
+}
+
+// followDeparture gives Kubernetes time to say why a worker has left: to the worker, an eviction is just a signal.
+func (t *launchTracker) followDeparture(r *round) *journalv1.LaunchChange {
+	reason := "its worker has left"
+	if isPod := t.launch.GetOffer().GetFixedImage(); isPod && t.isGone() {
+		reason += ": " + cmp.Or(t.fleet.listed[t.launch.Id].Reason, "its pod was evicted or deleted")
+	} else if isPod && r.now.Sub(t.absentSince) < podStatusDelay {
+		return nil
+	}
+	return &journalv1.LaunchChange{State: launchEnding, Reason: reason}
 }
 
 func (t *launchTracker) hasPassedProbation(at time.Time) bool {

@@ -69,7 +69,11 @@ func (b podBuilder) buildPod(r provider.Request, name string) object {
 
 func (b podBuilder) buildCommand(r provider.Request, program string) (command []any) {
 	// Root in a pod lacks the capabilities for a sandbox. A machine's end reaches a pod as an eviction.
-	r.WorkerFlags = slices.Concat([]string{"--pod-image=" + r.Launch.GetImage(), "--data", dataDir, "--task-user", "none", "--notices", "none"}, r.WorkerFlags)
+	flags := []string{"--pod-image=" + r.Launch.GetImage(), "--data", dataDir, "--task-user", "none", "--notices", "none"}
+	if r.Launch.GetOffer().GetSize().GetMemoryBytes() == 0 { // or it would offer that of the node, which it has not requested
+		flags = append(flags, "--memory", fmt.Sprint(workerMemoryBytes, "B"))
+	}
+	r.WorkerFlags = slices.Concat(flags, r.WorkerFlags)
 	words := append([]string{program}, r.WorkerArgs(tokenDir+"/token")...)
 	if setup := provider.SetupScript(b.settings.GetSetup()); setup != "" {
 		words = append([]string{"/bin/sh", "-c", setup + `exec "$@"`, "sh"}, words...)

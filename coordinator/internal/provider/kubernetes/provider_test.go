@@ -127,7 +127,7 @@ func TestPhase(t *testing.T) {
 	}{
 		{provider.Queued, "Unschedulable: no GPU", `"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no GPU"}]`},
 		{provider.Ended, "ImagePullBackOff: denied", `"initContainerStatuses": [{"state": {"waiting": {"reason": "ImagePullBackOff", "message": "denied"}}}]`},
-		{provider.Ended, "OOMKilled (exit code 137)", killed},
+		{provider.Ended, "OOMKilled: the pod ran out of memory; see resources.memory", killed},
 		{provider.Ended, "Evicted: disk", `"phase": "Failed", "reason": "Evicted", "message": "disk", ` + killed},
 	} {
 		var p pod

@@ -39,7 +39,9 @@ type cause struct {
 }
 
 func (c cause) describe() string {
-	if c.ExitCode != 0 {
+	if c.Reason == "OOMKilled" {
+		c.Message = "the pod ran out of memory; see resources.memory" // the worker's last lines say nothing of it
+	} else if c.ExitCode != 0 {
 		c.Reason += fmt.Sprintf(" (exit code %d)", c.ExitCode)
 	}
 	return strings.TrimSuffix(c.Reason+": "+shell.LastLines(c.Message), ": ")
