@@ -29,7 +29,7 @@ for its tasks, and a job file may name one under placement. Other tasks run in t
 built-in pool volley, which has all nodes. A node may belong to several pools.
 A pool from "volley pool create" starts and ends its own machines.`,
 		Example: "  volley pool set steady --nodes 'rack1-*' --cpus 64\n  volley queue set night --pools steady,spot\n  volley pool ls",
-	}, newPoolCreateCommand(a), newPoolLsCommand(a), newPoolShowCommand(a), newPoolSetCommand(a), newPoolResumeCommand(a), newPoolRmCommand(a))
+	}, newPoolCreateCommand(a), newPoolLsCommand(a), newPoolShowCommand(a), newPoolSetCommand(a), newPoolResumeCommand(a), newPoolRmCommand(a), newPoolSimulateCommand(a))
 }
 
 func newPoolLsCommand(a *app) *cobra.Command {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-var (
+const (
 	// An offer that nobody has tried counts as one machine that lived this long.
-	assumedLife = 4 * time.Hour
+	assumedLife = 8 * time.Hour
 	// What was seen counts half after this time, so that a bad offer gets another chance.
 	halfLife = 48 * time.Hour
 	// Being refused for this long counts like one reclaim: what is scarce is soon taken back.

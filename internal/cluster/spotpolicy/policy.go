@@ -29,13 +29,11 @@ type Offer struct {
 	ExpectedLife time.Duration
 }
 
-var (
-	// Slack is kept back for one changeover in each such span of work, so that waiting early does not
-	// rule out the Spot machines that come later.
-	workPerChangeover = 3 * time.Hour
-	// With slack for n more Spot machines, each must promise this part of an n-th of the work.
-	leastShareOfWork = 0.2
-	giveUp = 2.0
+// Slack is kept back, so that waiting early does not rule out the Spot machines that come later: a share
+// of the work, and one changeover for each span of it. Halving or doubling either changes the cost by about 1 %.
+const (
+	keptShare         = 0.05
+	workPerChangeover = 2 * time.Hour
 )
 
 // Choose returns the index of the offer on which the work should run now, or None. Of equal offers it
@@ -83,10 +81,10 @@ func (o Offer) priceOfWork(changeover time.Duration) float64 {
 func (w Work) spareHours() float64 { return (w.TimeLeft - w.Left - 2*w.Changeover).Hours() }
 
 func (w Work) canWait() bool {
-	keptHours := w.Changeover.Hours() * w.Left.Hours() / workPerChangeover.Hours()
+	keptHours := w.Left.Hours() * (keptShare + w.Changeover.Hours()/workPerChangeover.Hours())
 	if w.Current != None {
 		// A machine that has been paid its changeover is given up only for a long wait.
-		keptHours = giveUp * (keptHours + 2*w.Changeover.Hours())
+		keptHours = 2 * (keptHours + 2*w.Changeover.Hours())
 	}
 	return w.HasDeadline && w.spareHours() > keptHours
 }
@@ -98,6 +96,5 @@ func (w Work) gainsFrom(spot Offer, onDemandPrice float64) bool {
 	}
 	changeover, life := w.Changeover.Hours(), min(spot.ExpectedLife, w.Left).Hours()
 	saving := life*(onDemandPrice-spot.Price) - changeover*(onDemandPrice+spot.Price)
-	machinesLeft := 1 + w.spareHours()/(2*changeover)
-	return w.spareHours() > 0 && saving >= 0 && life >= leastShareOfWork*w.Left.Hours()/machinesLeft
+	return w.spareHours() > 0 && saving >= 0
 }
