@@ -58,7 +58,7 @@ var exitStatuses = func() map[string][]int {
 		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
 		"schedule": ofJob, "schedule create": asks, "schedule ls": asks, "schedule show": ofJob, "schedule next": ofJob, "schedule pause": ofJob, "schedule resume": ofJob, "schedule run": ofJob, "schedule rm": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
-		"pool": ofJob, "pool create": asks, "pool ls": asks, "pool show": ofJob, "pool set": ofJob, "pool resume": ofJob, "pool rm": ofJob,
+		"pool": ofJob, "pool create": asks, "pool ls": asks, "pool show": ofJob, "pool set": ofJob, "pool resume": ofJob, "pool simulate": {exitOK, exitUsage, exitInterrupted}, "pool rm": ofJob,
 		"kubernetes-secret": asks,
 		"notify":            ofJob, "notify create": asks, "notify ls": asks, "notify test": ofJob, "notify rm": ofJob,
 		"share": ofJob, "share ls": asks, "share set": asks, "share rm": ofJob, "share import": asks,

@@ -133,7 +133,7 @@ func TestCommandPoolExample(t *testing.T) {
 	t.Parallel()
 	cache := t.TempDir()
 	u := newHostsUser(t, "command", []string{"XDG_CACHE_HOME=" + cache, "PATH=" + filepath.Dir(volley) + ":" + os.Getenv("PATH")})
-	if err := os.CopyFS(u.dir, os.DirFS("../../examples/command-pool")); err != nil {
+	if err := os.CopyFS(u.dir, os.DirFS(filepath.Dir("../../examples/command-pool/job.yaml"))); err != nil {
 		t.Fatal(err)
 	}
 	job, err := os.ReadFile(u.dir + "/job.yaml")

@@ -30,15 +30,16 @@ const minDoc = 150
 // sleepers are test files that may call time.Sleep outside a synctest bubble,
 // with the reason. In a bubble time is virtual and sleeping is exact.
 var sleepers = map[string]string{
-	"bench/aws_batch_test.go":                       "its client calls at a fixed rate",
-	"bench/schedules_test.go":                       "it measures the CPU time of a coordinator that waits",
-	"test/e2e/schedules_killed_test.go":             "its kills and submits come at random moments",
-	"coordinator/internal/notify/notifier_test.go":  "a helper makes the bubbles of its tests",
-	"coordinator/internal/schedules/driver_test.go": "its helpers are called in the bubbles of the tests",
-	"worker/supervisor/started_test.go":             "it aims at a window that no event shows, and tries again when it has missed",
-	"internal/cluster/gossip/cluster_test.go":       "its helpers are called in the bubbles of the tests",
-	"worker/limit/fake_test.go":                     "its helpers are called in the bubbles of the tests",
-	"worker/limit/model_test.go":                    "its helpers are called in the bubbles of the tests",
+	"bench/aws_batch_test.go":                        "its client calls at a fixed rate",
+	"coordinator/internal/scaler/driver_rig_test.go": "its helpers are called in the bubbles of the tests",
+	"bench/schedules_test.go":                        "it measures the CPU time of a coordinator that waits",
+	"test/e2e/schedules_killed_test.go":              "its kills and submits come at random moments",
+	"coordinator/internal/notify/notifier_test.go":   "a helper makes the bubbles of its tests",
+	"coordinator/internal/schedules/driver_test.go":  "its helpers are called in the bubbles of the tests",
+	"worker/supervisor/started_test.go":              "it aims at a window that no event shows, and tries again when it has missed",
+	"internal/cluster/gossip/cluster_test.go":        "its helpers are called in the bubbles of the tests",
+	"worker/limit/fake_test.go":                      "its helpers are called in the bubbles of the tests",
+	"worker/limit/model_test.go":                     "its helpers are called in the bubbles of the tests",
 }
 
 // source is one Go file of the tree, generated ones left out.

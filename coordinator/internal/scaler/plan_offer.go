@@ -4,12 +4,10 @@ package scaler
 
 import (
 	"cmp"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/scheduler"
@@ -105,15 +103,21 @@ func divideUp[N int64 | uint64](a, b N) N { return (a + b - 1) / b }
 
 // readPlaceFlags returns the zone and the labels that arguments of `volley worker` set.
 func readPlaceFlags(args []string) (zone string, labels []*volleyv1.Label) {
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	flags.SetOutput(io.Discard)
-	flags.ParseErrorsAllowlist.UnknownFlags = true
-	flags.StringVar(&zone, "zone", "", "")
-	pairs := flags.StringArrayP("label", "l", nil, "")
-	_ = flags.Parse(args) // the worker reports what is wrong
-	for _, pair := range *pairs {
-		key, value, _ := strings.Cut(pair, "=")
-		labels = append(labels, &volleyv1.Label{Key: key, Value: value})
+	for i, arg := range args {
+		flag, value, hasValue := strings.Cut(arg, "=")
+		if rest, isShort := strings.CutPrefix(arg, "-l"); isShort {
+			flag, value, hasValue = "--label", strings.TrimPrefix(rest, "="), rest != ""
+		}
+		if !hasValue && i+1 < len(args) {
+			value = args[i+1]
+		}
+		switch flag {
+		case "--zone":
+			zone = value
+		case "--label":
+			key, value, _ := strings.Cut(value, "=")
+			labels = append(labels, &volleyv1.Label{Key: key, Value: value})
+		}
 	}
 	return zone, labels
 }
