@@ -17,12 +17,17 @@ const maxDemandJobs, maxDemandMultiNodeJobs = 4096, 64
 type Demand struct {
 	// Needs has the most urgent first.
 	Needs []*Need
+	// LimitedBy names, by job, the limit because of which it is in no need.
+	LimitedBy map[uint64]string
 
 	s     *state.State
 	now   int64
 	alike map[needKey]*Need
 	// claimed is what the slots that were planned so far would take of quotas and the limits of pools.
 	claimed map[quotaPart]uint64
+	limits  LimitUsage
+	// takenSlots counts, by limit, the slots that are held or that Needs would take.
+	takenSlots map[string]uint64
 }
 
 // needKey is the same for jobs that the same machines serve, at the same time.
@@ -35,8 +40,9 @@ type needKey struct {
 
 // FindDemand collects the tasks that are ready, wait in a backlog, or run on a machine under notice. now is in Unix
 // milliseconds.
-func FindDemand(s *state.State, now int64) *Demand {
+func FindDemand(s *state.State, limits LimitUsage, now int64) *Demand {
 	d := &Demand{s: s, now: now, alike: make(map[needKey]*Need, len(s.Classes())), claimed: map[quotaPart]uint64{}}
+	d.limits, d.takenSlots, d.LimitedBy = limits, limits.heldSlots(), map[uint64]string{}
 	for _, c := range slices.SortedStableFunc(slices.Values(s.Classes()), compareClasses) {
 		most := maxDemandJobs
 		if c.Key.MultiNode != "" {
@@ -91,7 +97,11 @@ func (d *Demand) addWaitingTasks(j *state.Job) {
 		// An elastic job starts as soon as these have joined, so more would stay idle.
 		waiting = uint64(multi.LeastNodes())
 	}
-	if slots := min(waiting, j.ConcurrencyLeft()); slots > 0 && !j.WaitsForPermits() {
+	if j.WaitsForPermits() {
+		return
+	}
+	slots := d.claimPermits(j, min(waiting, j.ConcurrencyLeft()))
+	if slots > 0 {
 		n := d.joinNeed(j)
 		n.Slots += slots
 		n.Tasks += waiting

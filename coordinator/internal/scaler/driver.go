@@ -40,6 +40,8 @@ type Config struct {
 	// WantedPools is called before each round. A pool for which its result is false has no machines, and a
 	// nil result puts the round off. Nil: all may have machines.
 	WantedPools func() func(pool string) bool
+	// LimitInfo returns the use of a limit, or nil. Without it, jobs with limits get no machines.
+	LimitInfo func(ctx context.Context, name string) *volleyv1.LimitInfo
 	// Dir has a directory for each pool.
 	Dir string
 	// NewProvider is nil except in tests.

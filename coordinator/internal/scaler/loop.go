@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -34,6 +35,8 @@ type loop struct {
 	calls  *callRunner
 	fleets []*fleet
 	memory Memory
+	// limitNames are those that jobs had in the last round. Their use cannot be asked for during a view.
+	limitNames []string
 }
 
 func (l *loop) run(ctx context.Context) {
@@ -66,7 +69,10 @@ func (l *loop) run(ctx context.Context) {
 
 func (l *loop) runRound(ctx context.Context) *round {
 	l.calls.runPosted()
-	r := &round{}
+	r := &round{limits: scheduler.LimitUsage{}}
+	for _, name := range l.limitNames {
+		r.limits[name] = l.driver.cfg.LimitInfo(ctx, name)
+	}
 	if l.driver.cfg.WantedPools != nil {
 		r.isWanted = l.driver.cfg.WantedPools()
 		if r.isWanted == nil {
@@ -108,7 +114,8 @@ func (l *loop) logEntry(e *journalv1.Entry) {
 
 func (l *loop) decide(r *round) {
 	l.updateFleets(r)
-	in, current := Input{State: r.st, Now: r.now, Memory: l.memory}, map[string]*fleet{}
+	l.updateLimitNames(r)
+	in, current := Input{State: r.st, Now: r.now, Limits: r.limits, Memory: l.memory}, map[string]*fleet{}
 	for _, f := range l.fleets {
 		f.followLaunches(r)
 	}
@@ -134,6 +141,15 @@ func (l *loop) decide(r *round) {
 		r.repeatWithin(idleInterval)
 		if r.st.LiveJobs()+len(decisions.Start) > 0 {
 			r.repeatWithin(busyInterval)
+		}
+	}
+}
+
+func (l *loop) updateLimitNames(r *round) {
+	l.limitNames = nil
+	for _, limit := range r.st.Limits().All() {
+		if limit.Jobs > 0 && l.driver.cfg.LimitInfo != nil {
+			l.limitNames = append(l.limitNames, limit.Limit.GetName())
 		}
 	}
 }
@@ -180,6 +196,7 @@ func (l *loop) forgetFailures(pool string) {
 type round struct {
 	st       *state.State
 	now      time.Time
+	limits   scheduler.LimitUsage
 	commands []engine.Command
 	calls    []dueCall
 	isWanted func(pool string) bool // nil: all are

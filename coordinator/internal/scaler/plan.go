@@ -21,7 +21,10 @@ func Plan(in Input) Decisions {
 	for _, pool := range in.Pools {
 		pools[pool.Settings.GetName()] = newPoolPlan(in, pool)
 	}
-	demand := scheduler.FindDemand(in.State, in.Now.UnixMilli())
+	demand := scheduler.FindDemand(in.State, in.Limits, in.Now.UnixMilli())
+	for id, limit := range demand.LimitedBy {
+		decisions.Waits[id] = describeLimited(in.State, id, limit)
+	}
 	for _, need := range demand.Needs {
 		var bids []*bid
 		for _, route := range in.State.Pools().LaunchRoutes(need.Job) {

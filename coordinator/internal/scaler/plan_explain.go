@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/scheduler"
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,6 +43,14 @@ func describeBid(b *bid) *volleyv1.MachineWait {
 		wait.Text = describeCause(b)
 	}
 	return wait
+}
+
+// describeLimited says why the pools of a job do nothing for it.
+func describeLimited(s *state.State, job uint64, limit string) (waits []*volleyv1.MachineWait) {
+	for _, route := range s.Pools().LaunchRoutes(s.Job(job)) {
+		waits = append(waits, &volleyv1.MachineWait{Pool: route.Launcher, Cause: causeNotNeeded, Text: "starts none until limit " + limit + " has a permit for it"})
+	}
+	return waits
 }
 
 func describeComing(b *bid) string {

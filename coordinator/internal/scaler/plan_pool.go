@@ -35,6 +35,7 @@ const (
 type poolPlan struct {
 	PoolInput
 	state  *state.State
+	limits scheduler.LimitUsage
 	now    int64
 	memory *poolMemory
 	zone   string
@@ -90,7 +91,7 @@ func (f fleetSize) with(l *plannedLaunch, sign int64) fleetSize {
 }
 
 func newPoolPlan(in Input, pool PoolInput) *poolPlan {
-	p := &poolPlan{PoolInput: pool, state: in.State, now: in.Now.UnixMilli()}
+	p := &poolPlan{PoolInput: pool, state: in.State, limits: in.Limits, now: in.Now.UnixMilli()}
 	provider, scaling := pool.Settings.GetProvider(), cmp.Or(pool.Settings.GetScaling(), &volleyv1.Scaling{})
 	p.History = cmp.Or(p.History, &spotpolicy.History{})
 	p.zone, p.labels = readPlaceFlags(provider.GetWorkerArgs())
@@ -138,7 +139,7 @@ func (p *poolPlan) observeLaunch(launch *volleyv1.Launch) *plannedLaunch {
 			continue
 		}
 		l.workers, l.cpuMilli, slotChanges = append(l.workers, w), cmp.Or(l.cpuMilli, w.Capacity.CPUMilli), slotChanges+w.SlotChanges()
-		if len(w.Leases()) > 0 {
+		if slices.ContainsFunc(w.Leases(), func(id uint64) bool { return !p.limits.Stalls(p.state, p.state.Lease(id)) }) {
 			l.neededAt = p.now
 		}
 		if l.GetRequestedAt() >= p.memory.changedAt {

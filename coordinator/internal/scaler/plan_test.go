@@ -123,7 +123,7 @@ func TestPlanIgnoresWorkThatIsHeldBack(t *testing.T) {
 func TestPlanGrowsByOneMachineUnderLimits(t *testing.T) {
 	t.Parallel()
 	w := newPlanWorld(t, nil, pricedOffer("m", 4, 0))
-	w.apply(&journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: &journalv1.LimitPut{Create: true, Limit: &volleyv1.Limit{Name: "db", Concurrency: 1}}}})
+	w.putLimit(`limit {concurrency: 50}`)
 	w.submit(99, &volleyv1.JobSpec{Limits: []*volleyv1.LimitUse{{Name: "db"}}})
 	w.want("m")
 	w.want("")
@@ -137,6 +137,47 @@ func TestPlanGrowsByOneMachineUnderLimits(t *testing.T) {
 	}}})
 	w.wait(shortIdleTime)
 	w.want("end-l2")
+}
+
+func TestPlanStartsOnlyWhatLimitsPermit(t *testing.T) {
+	t.Parallel()
+	const budget = `rates {dimension: "tokens" amount: 100 calendar: CALENDAR_DAY}`
+	for usage, want := range map[string]string{
+		`concurrency: 9 paused: true}`:                               "",
+		`concurrency: 9} held: 8`:                                    "",
+		`concurrency: 9} held: 3`:                                    "cpu:3/0/0",
+		`concurrency: 9 non_replenishable: true} held: 2 used_up: 6`: "cpu:1/0/0",
+		`zero_concurrency: true}`:                                    "",
+		`concurrency: 9} next_ms: 3600000`:                           "",
+		`concurrency: 9} next_ms: 5000 used: 90`:                     "cpu:4/0/0",
+		`concurrency: 9} used: 91`:                                   "",
+		`concurrency: 9 shadow: true} used: 91`:                      "cpu:4/0/0",
+	} {
+		w := newPlanWorld(t, nil, slurmOffers()...)
+		w.putLimit("limit {" + budget + usage)
+		for range 3 {
+			w.submit(2, &volleyv1.JobSpec{Limits: []*volleyv1.LimitUse{{Name: "db", Quantity: 2, Costs: []*volleyv1.Cost{{Dimension: "tokens", Amount: 10}}}}})
+		}
+		w.want(want)
+		w.wantWhy(3, "limit db")
+	}
+}
+
+func TestPlanEndsMachineThatLimitStalls(t *testing.T) {
+	t.Parallel()
+	w := newPlanWorld(t, nil, pricedOffer("m", 4, 0))
+	w.putLimit(`limit {concurrency: 1}`)
+	w.submit(9, &volleyv1.JobSpec{Limits: []*volleyv1.LimitUse{{Name: "db"}}})
+	w.want("m")
+	w.join(1, nil)
+	w.putLimit(`limit {concurrency: 1} held: 1`)
+	for range 2 {
+		w.want("")
+		w.wait(defaultIdleTime)
+	}
+	w.putLimit(`limit {concurrency: 1 paused: true}`)
+	w.want("end-l1")
+	w.want("")
 }
 
 func TestPlanKeepsOrderOfPools(t *testing.T) {

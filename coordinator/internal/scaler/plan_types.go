@@ -5,6 +5,7 @@ package scaler
 import (
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -14,6 +15,8 @@ import (
 type Input struct {
 	State *state.State
 	Now   time.Time
+	// Limits has those that jobs name.
+	Limits scheduler.LimitUsage
 	// Pools are all that have a provider, by name.
 	Pools []PoolInput
 	// Memory is that of the last Decisions; the zero value at first.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/prototext"
+
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -54,6 +56,17 @@ func (w *planWorld) submit(size uint64, spec *volleyv1.JobSpec, after ...*journa
 	spec = cmp.Or(spec, &volleyv1.JobSpec{})
 	spec.Name = "j"
 	w.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: size > 1 && spec.MultiNode == nil, Spec: spec, User: "ann", DependsOn: after}}})
+}
+
+// putLimit sets the limit "db" and its use from the text of a LimitInfo.
+func (w *planWorld) putLimit(text string) {
+	w.tb.Helper()
+	info := &volleyv1.LimitInfo{}
+	if err := prototext.Unmarshal([]byte(text), info); err != nil {
+		w.tb.Fatal(err)
+	}
+	info.Limit.Name, w.Limits = "db", scheduler.LimitUsage{"db": info}
+	w.apply(&journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: &journalv1.LimitPut{Limit: info.Limit}}})
 }
 
 func (w *planWorld) wait(d time.Duration) { w.Now = w.Now.Add(d) }
