@@ -40,6 +40,12 @@ var (
 	ErrSettings = errors.New("refused")
 )
 
+// SharedError is an ErrNoCapacity that may hold for more offers than the one that was asked for, as a quota does.
+type SharedError interface {
+	error
+	AlsoRefuses(asked, other *volleyv1.Offer) bool
+}
+
 // Config is what the New of every provider takes. New checks the settings and calls nobody.
 type Config struct {
 	// Cluster tells this cluster's machines from those of others: at most 16 of a-z and 0-9.

@@ -37,6 +37,8 @@ func (p *fakeProvider) Start(ctx context.Context, r provider.Request) (provider.
 	switch r.Launch.Offer.Name {
 	case "full":
 		return status, provider.ErrNoCapacity
+	case "quota":
+		return status, errors.Join(provider.ErrNoCapacity, quotaError{})
 	case "denied":
 		return status, fmt.Errorf("%w: no such partition", provider.ErrSettings)
 	case "unreachable":
@@ -53,6 +55,11 @@ func (p *fakeProvider) Start(ctx context.Context, r provider.Request) (provider.
 	p.setPhase(status.LaunchID, status.Phase)
 	return status, nil
 }
+
+type quotaError struct{}
+
+func (quotaError) Error() string                             { return "quota" }
+func (quotaError) AlsoRefuses(_, other *volleyv1.Offer) bool { return other.Name == "alike" }
 
 func (p *fakeProvider) setPhase(id string, phase provider.Phase) {
 	p.mu.Lock()
@@ -301,4 +308,9 @@ func TestWorkerFlags(t *testing.T) {
 	if got := workerFlags(&volleyv1.Offer{Size: offer.Size}, nil, &volleyv1.Scaling{MinMachines: 1}); len(got) > 0 {
 		t.Errorf("a probed machine that stays gets %v", got)
 	}
+}
+
+func TestDriverSkipsOffersOfSameQuota(t *testing.T) {
+	t.Parallel()
+	testDriver(t, "quota alike other", nil, func(g *rig, _ *fakeProvider) { wantLaunches(g, "quota:REFUSED other:BOOTING") })
 }

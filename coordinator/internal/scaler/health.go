@@ -3,10 +3,12 @@
 package scaler
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -47,6 +49,21 @@ func (h *health) refusedOffers(now time.Time) map[string]string {
 
 func (h *health) noteRefusal(offer, reason string, now time.Time) {
 	h.history.Observe(offer, false, now)
+	h.avoidOffer(offer, reason, now)
+}
+
+// noteNoCapacity also avoids the offers that would get the same answer: there may be hundreds.
+func (h *health) noteNoCapacity(asked *volleyv1.Offer, offers []*volleyv1.Offer, err error, now time.Time) {
+	h.noteRefusal(asked.GetName(), err.Error(), now)
+	shared, isShared := errors.AsType[provider.SharedError](err)
+	for _, other := range offers {
+		if isShared && shared.AlsoRefuses(asked, other) {
+			h.avoidOffer(other.GetName(), err.Error(), now)
+		}
+	}
+}
+
+func (h *health) avoidOffer(offer, reason string, now time.Time) {
 	last, delay := h.refusals[offer], minRefusal
 	if now.Before(last.until) { // of launches that were made together
 		return

@@ -159,7 +159,7 @@ func (t *launchTracker) callStart(r *round) {
 			t.status = &status
 			f.health.history.Observe(t.offerName(), true, now)
 		case errors.Is(err, provider.ErrNoCapacity):
-			f.health.noteRefusal(t.offerName(), err.Error(), now)
+			f.health.noteNoCapacity(launch.GetOffer(), f.offers, err, now)
 		case errors.Is(err, provider.ErrSettings):
 			t.noteFailure(err.Error(), true, now)
 		}

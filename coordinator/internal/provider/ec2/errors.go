@@ -12,6 +12,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // cause is why a call has failed. Of several in one answer, the first in this order tells the most.
@@ -100,6 +102,21 @@ func (e *apiError) Unwrap() error {
 		return provider.ErrNoCapacity
 	}
 	return nil
+}
+
+// ownQuota matches the families that do not count for the quota of standard instances.
+var ownQuota = lazyregexp.New(`^(dl|hpc|inf|mac|trn|vt|[fgpux])`)
+
+// AlsoRefuses leaves smaller types to be tried, since quotas of instances count CPUs.
+func (e *apiError) AlsoRefuses(asked, other *volleyv1.Offer) bool {
+	switch e.Code {
+	case "VcpuLimitExceeded", "InstanceLimitExceeded", "MaxSpotInstanceCountExceeded":
+		return other.GetSpot() == asked.GetSpot() && other.GetSize().GetCpuMilli() >= asked.GetSize().GetCpuMilli() &&
+			ownQuota.FindString(other.GetInstanceType()) == ownQuota.FindString(asked.GetInstanceType())
+	case "InsufficientFreeAddressesInSubnet", "InsufficientVolumeCapacity":
+		return other.GetZone() == asked.GetZone()
+	}
+	return e.cause() == causeQuota
 }
 
 func hasCode(err error, code string) bool {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -258,4 +259,22 @@ func TestLostAnswersAndLateVisibility(t *testing.T) {
 			t.Errorf("%d started, %d run", len(f.Instances()), len(f.Running("")))
 		}
 	})
+}
+
+func TestRefusalCoversOtherOffers(t *testing.T) {
+	for code, want := range map[string]int{"InsufficientInstanceCapacity": 0, "MaxSpotInstanceCountExceeded": 2, "InsufficientFreeAddressesInSubnet": 4, "VolumeLimitExceeded": 10} {
+		f := newFixture()
+		f.ec2.InstanceTypes, f.Refuse = []string{"c6i", "g5"}, func(string, string, bool) string { return code }
+		p := f.openProvider(t)
+		offers, err := p.Offers(t.Context())
+		must(t, err)
+		asked := slices.IndexFunc(offers, func(o *volleyv1.Offer) bool { return o.Name == "c6i.xlarge "+ec2test.Region+"a spot" })
+		r := providertest.NewRequest(t, p, asked)
+		_, err = p.Start(t.Context(), r)
+		shared, isShared := errors.AsType[provider.SharedError](err)
+		covered := slices.DeleteFunc(offers, func(o *volleyv1.Offer) bool { return !isShared || !shared.AlsoRefuses(r.Launch.Offer, o) })
+		if len(covered) != want {
+			t.Errorf("%v covers %v, want %d offers", err, covered, want)
+		}
+	}
 }
