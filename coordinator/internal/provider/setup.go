@@ -11,6 +11,7 @@ import (
 
 // setupScript takes the setup, and the names that it exports literally. These, and search paths, are passed on
 // even if they have not changed: a job of Slurm begins with its submitter's variables, who may have done the same setup.
+// It does without `set -e`, which profiles and the scripts of conda and modules do not survive.
 const setupScript = `export VOLLEY_STARTED_AT="${VOLLEY_STARTED_AT:-$(date +%%s)}"
 volley_before=$(echo; command -p env; echo .)
 volley_changed() {
@@ -26,9 +27,14 @@ $volley_line
     printf ' %%s' "$volley_name"
   done
 }
+volley_check() { [ "$1" = 0 ] || { echo "--setup has failed with exit status $1" >&2; exit "$1"; }; }
+volley_source=${BASH_SOURCE:-}
+[ -z "${BASH_VERSION:-}" ] || trap 'volley_status=$?; [ "${BASH_SOURCE:-}" != "$volley_source" ] || volley_check $volley_status' ERR
 { :
 %s
 } </dev/null
+volley_check $?
+[ -z "${BASH_VERSION:-}" ] || trap - ERR
 export VOLLEY_TASK_ENV="${VOLLEY_TASK_ENV:-}%s$(volley_changed)"
 `
 

@@ -31,3 +31,25 @@ func TestSetupScript(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedSetupStartsNoWorker(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		shell, setup string
+		fails        bool
+	}{
+		{"sh", "no-conda activate ml", true},
+		{"bash", ". ./missing\nexport A=1", true},
+		{"bash", "false && true", true},
+		{"bash", "false || true", false},
+		{"bash", "module() { false; true; }; module", false},
+		{"bash", "echo 'false; true' >profile; . ./profile", false},
+	} {
+		cmd := exec.CommandContext(t.Context(), tt.shell, "-c", SetupScript(tt.setup)+"echo worker")
+		cmd.Dir = t.TempDir()
+		out, err := cmd.CombinedOutput()
+		if (err != nil) != tt.fails || strings.Contains(string(out), "--setup has failed") != tt.fails {
+			t.Errorf("%s, %q: %q, %v", tt.shell, tt.setup, out, err)
+		}
+	}
+}
