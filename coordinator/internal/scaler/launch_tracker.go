@@ -188,9 +188,15 @@ func (t *launchTracker) followBoot(r *round) *journalv1.LaunchChange {
 	return nil
 }
 
+// mayBeTooLarge reports whether a launch has not left its provider's queue, and has the machines of a multi-node job.
+// Its failure counts against that job, and not against the pool.
+func mayBeTooLarge(l *volleyv1.Launch) bool {
+	return l.GetStartedAt() == 0 && l.GetOffer().GetResizable() && l.GetMachines() > max(l.GetOffer().GetMachinesPerLaunch(), 1)
+}
+
 // failBoot does not blame the pool if a launch like this one, and no older, has come up: of many, some fail.
 func (t *launchTracker) failBoot(r *round, reason string) *journalv1.LaunchChange {
-	t.isJudged = t.isJudged || slices.ContainsFunc(t.fleet.launches, func(l *volleyv1.Launch) bool {
+	t.isJudged = t.isJudged || mayBeTooLarge(t.launch) || slices.ContainsFunc(t.fleet.launches, func(l *volleyv1.Launch) bool {
 		return l.State == launchRunning && l.RequestedAt >= t.launch.RequestedAt && l.GetOffer().GetName() == t.offerName() && l.Image == t.launch.Image
 	})
 	return t.failLaunch(r, reason)

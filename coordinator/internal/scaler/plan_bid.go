@@ -319,6 +319,9 @@ func (b *bid) fitOption(o *option, wanted uint64) {
 		if shape.GPU > 0 {
 			usual = int64(state.WholeDevice / shape.Share)
 		}
+		if shape.GPU > 0 && p.hasFixedGPUs || shape.GPU == 0 && p.hasFixedCPUs {
+			usual = int64(o.slots)
+		}
 		allowed := max((p.most.cpuMilli-p.total.cpuMilli)/(tasks*shape.CPUMilli), 1)
 		if shape.GPU > 0 || p.Settings.GetProvider().GetSize().GetCpuMilli() == 0 {
 			o.slots = min(o.slots, wanted, uint64(allowed), max(uint64(usual), b.slotsPerMachine(wanted)))

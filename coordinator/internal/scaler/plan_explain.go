@@ -119,6 +119,9 @@ func describeMisfit(b *bid) string {
 		if reason, _ := b.need.Job.Place.ImageRefusal(w); reason != "" {
 			return "has no machine for its image: " + reason
 		}
+		if failure := b.pool.memory.vain[newVainKey(b.need.Job, kind.offer)].failure; failure != "" {
+			return fmt.Sprintf("has asked for its machines %d times: %s", maxVainRounds, failure)
+		}
 		if b.need.Job.Place.MayMatch(w) {
 			return fmt.Sprintf("has started machines for it %d times, and they took none of its tasks, which need %s", maxVainRounds, b.need)
 		}

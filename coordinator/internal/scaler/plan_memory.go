@@ -67,6 +67,8 @@ type vainRounds struct {
 	count int
 	at    int64
 	ready uint64
+	// failure is why the last launch has not started; empty if it has.
+	failure string
 }
 
 // carryOver returns a copy of what still holds. live are the launches that have not ended, by id.
@@ -93,8 +95,14 @@ func (m *poolMemory) carryOver(s *state.State, provider *volleyv1.Provider, live
 		j, rounds := s.Job(l.meantFor.job), next.vain[l.meantFor]
 		if live[id] {
 			next.launches[id] = new(*l)
-		} else if l.hasJoined && l.slotChanges == 0 && j != nil && j.Ready() > 0 && l.requestedAt >= rounds.at {
-			next.vain[l.meantFor] = vainRounds{rounds.count + 1, now, j.Ready()}
+			continue
+		}
+		var failure string
+		if launch := s.Launch(id); launch.GetFailed() && mayBeTooLarge(launch) && launch.GetProviderId() != "" {
+			failure = launch.GetReason()
+		}
+		if (failure != "" || l.hasJoined && l.slotChanges == 0) && j != nil && j.Ready() > 0 && l.requestedAt >= rounds.at {
+			next.vain[l.meantFor] = vainRounds{rounds.count + 1, now, j.Ready(), failure}
 		}
 	}
 	return next

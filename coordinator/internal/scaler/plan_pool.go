@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/provider/pilot"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
@@ -41,6 +42,8 @@ type poolPlan struct {
 	zone   string
 	labels []*volleyv1.Label
 	kinds  []*machineKind
+	// hasFixedCPUs, hasFixedGPUs: a smaller launch of a resizable offer would get just as many.
+	hasFixedCPUs, hasFixedGPUs bool
 	// launches are those that stay, the oldest first, and then the planned ones.
 	launches []*plannedLaunch
 	// total includes launches that are ending, staying does not.
@@ -95,6 +98,8 @@ func newPoolPlan(in Input, pool PoolInput) *poolPlan {
 	provider, scaling := pool.Settings.GetProvider(), cmp.Or(pool.Settings.GetScaling(), &volleyv1.Scaling{})
 	p.History = cmp.Or(p.History, &spotpolicy.History{})
 	p.zone, p.labels = readPlaceFlags(provider.GetWorkerArgs())
+	p.hasFixedCPUs, p.hasFixedGPUs = pilot.FixedByOptions(provider)
+	p.hasFixedGPUs = p.hasFixedGPUs || provider.GetSize().GetGpu() > 0
 	p.most.machines = int64(cmp.Or(len(provider.GetSsh().GetHosts()), max(defaultMaxMachines, int(scaling.GetMinMachines()))))
 	if scaling.MaxMachines != nil {
 		p.most.machines = int64(scaling.GetMaxMachines())

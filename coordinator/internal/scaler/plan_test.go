@@ -401,3 +401,35 @@ func BenchmarkPlan(b *testing.B) {
 		})
 	}
 }
+
+func TestPlanFillsMachinesOfFixedSize(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		option string
+		tasks  uint64
+		gpus   int64
+		want   string
+	}{{"--exclusive", 32, 0, "cpu:32/32/0"}, {"-c64", 70, 0, "cpu:64/64/0 cpu:6/6/0"}, {"--gres=gpu:4", 4, 1, "gpu:4/4/4"}} {
+		w := newPlanWorld(t, nil, slurmOffers()...)
+		w.Pools[0].Settings.Provider = slurmSettings("")
+		w.Pools[0].Settings.Provider.GetSlurm().Options = []string{tt.option}
+		w.submit(tt.tasks, &volleyv1.JobSpec{Resources: sized(1, 1, tt.gpus)})
+		w.want(tt.want)
+		w.want("")
+	}
+}
+
+func TestPlanGivesUpJobWhoseLaunchesNeverStart(t *testing.T) {
+	t.Parallel()
+	w := newPlanWorld(t, nil, slurmOffers()...)
+	w.submit(3, multiNodeSpec(3))
+	for i := range maxVainRounds {
+		w.want("3xcpu:1/0/0")
+		w.want("")
+		change := &journalv1.LaunchChange{Id: w.launches[i].Id, State: launchEnding, Failed: true, ProviderId: "7", Reason: "PartitionNodeLimit"}
+		w.apply(&journalv1.Entry{Op: &journalv1.Entry_LaunchChange{LaunchChange: change}})
+		w.endLaunch(change.Id)
+	}
+	w.want("")
+	w.wantWhy(1, "cannot start", "PartitionNodeLimit")
+}

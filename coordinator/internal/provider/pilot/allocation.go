@@ -30,8 +30,10 @@ func (a allocation) withDefaults(d allocation) allocation {
 // userOptions is what the user's options of sbatch or qsub decide.
 type userOptions struct {
 	allocation
-	wholeNodes bool
-	hasOutput  bool
+	// memoryPerCPU and memoryPerGPU are in MiB.
+	memoryPerCPU, memoryPerGPU int64
+	wholeNodes                 bool
+	hasOutput                  bool
 }
 
 // nodeKind is nodes of one size in a partition or queue, within its limits.

@@ -26,6 +26,8 @@ var (
 	noAnswer    = lazyregexp.New(`(?i)timed out|unable to contact|cannot connect|connection re|communication|zero bytes|end of file|try again|temporarily|standby`)
 	submitLimit = lazyregexp.New(`(?i)(Max|Grp)Submit|would exceed|maximum number of jobs`)
 	sizeLimit   = lazyregexp.New(`(?i)violates|not available|can not be satisfied|than permitted|node count|generic resource`)
+	// By default Slurm accepts a job that breaks a limit, and leaves it in the queue with such a reason.
+	lastingReason = lazyregexp.New(`^(Partition(Time|Node)Limit|(QOS|Assoc)Max\w+Per(Job|Node)(Limit)?|QOSMin\w+)$`)
 )
 
 // runCommand runs a command of the batch system. Its variables become those of the job.

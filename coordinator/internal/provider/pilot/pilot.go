@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -24,7 +25,7 @@ const defaultSeconds = 24 * 60 * 60
 // batchSystem is what differs between Slurm and PBS.
 type batchSystem interface {
 	listNodeKinds(ctx context.Context) ([]nodeKind, error)
-	// submitCommand reads a script and prints the job's id last.
+	// submitCommand reads a script and prints the job's id.
 	submitCommand(name string, a allocation) []string
 	trySubmit(ctx context.Context, submit []string) error
 	// listJobs returns the user's jobs, with their names as LaunchID.
@@ -48,11 +49,7 @@ type pilotProvider struct {
 // New returns the provider for cfg.Settings.Slurm or cfg.Settings.Pbs.
 func New(cfg provider.Config) (_ provider.Provider, err error) {
 	p := &pilotProvider{settings: cfg.Settings, namePrefix: "volley-" + shell.Mark(cfg.Cluster, cfg.Pool) + "-"}
-	if cfg.Settings.GetPbs() != nil {
-		p.system, p.options, err = newPBS(cfg.Settings.GetPbs().GetOptions())
-	} else {
-		p.system, p.options, err = newSlurm(cfg.Settings.GetSlurm().GetOptions())
-	}
+	p.system, p.options, err = newBatchSystem(cfg.Settings)
 	cache, cacheErr := os.UserCacheDir()
 	own, ownErr := os.Executable()
 	if err := cmp.Or(err, cacheErr, ownErr); err != nil {
@@ -64,6 +61,20 @@ func New(cfg provider.Config) (_ provider.Provider, err error) {
 		return nil, fmt.Errorf("a time of %ds: want at least 2 minutes, since a worker takes no task in its last minute", seconds)
 	}
 	return p, nil
+}
+
+func newBatchSystem(settings *volleyv1.Provider) (batchSystem, userOptions, error) {
+	if settings.GetPbs() != nil {
+		return newPBS(settings.GetPbs().GetOptions())
+	}
+	return newSlurm(settings.GetSlurm().GetOptions())
+}
+
+// FixedByOptions reports whether options of sbatch or qsub give each machine all CPUs and all GPUs of its offer,
+// however few a launch asks for.
+func FixedByOptions(settings *volleyv1.Provider) (cpus, gpus bool) {
+	_, o, _ := newBatchSystem(settings) // New reports the error
+	return o.wholeNodes || o.cpus > 0, o.wholeNodes || o.gpus > 0
 }
 
 // Offers has one offer for each size of node, those without GPUs and the commonest first.
@@ -82,6 +93,7 @@ func (p *pilotProvider) Offers(ctx context.Context) (offers []*volleyv1.Offer, e
 	for _, kind := range kinds {
 		kind.seconds = lowerLimit(kind.seconds, defaultSeconds)
 		a := p.options.withDefaults(kind.allocation)
+		a.memory = lowerLimit(a.memory, cmp.Or(p.options.memoryPerCPU*a.cpus, p.options.memoryPerGPU*a.gpus))
 		offer := &volleyv1.Offer{
 			Name: kind.partition, Size: &volleyv1.Resources{CpuMilli: a.cpus * 1000, MemoryBytes: a.memory << 20, Gpu: a.gpus}, Resizable: true,
 			MachinesPerLaunch: uint32(p.options.nodes), MaxRuntimeMs: a.seconds * 1000, PricePerHour: p.settings.GetPricePerHour(),
@@ -101,6 +113,11 @@ func (p *pilotProvider) buildJob(r provider.Request) (submit []string, script st
 	offer, stem := r.Launch.GetOffer(), shell.Join(p.filePrefix+r.Launch.GetId())
 	a := p.options.withDefaults(allocationOf(offer.GetSize(), r.Launch.GetMachines(), offer.GetMaxRuntimeMs()))
 	a = a.withDefaults(allocation{cpus: 1, nodes: 1})
+	if each := p.options.memoryPerCPU; each > 0 { // then there is no other way to ask for memory
+		a.cpus = max(a.cpus, divideUp(a.memory, each))
+	} else if each := p.options.memoryPerGPU; each > 0 && a.gpus > 0 {
+		a.gpus = max(a.gpus, divideUp(a.memory, each))
+	}
 
 	// The last of a flag counts: the job's size goes after that of the launch, and before the user's flags.
 	args := r.WorkerArgs("-")
@@ -152,11 +169,14 @@ func (p *pilotProvider) Start(ctx context.Context, r provider.Request) (provider
 	return status, os.WriteFile(p.filePrefix+status.LaunchID+".id", []byte(status.ProviderID), 0o600)
 }
 
-// parseJobID skips what a site's filters print first, and Slurm's ";CLUSTER".
+var jobIDLine = lazyregexp.New(`(?m)(?:^|batch job )(\d[^\s;]*)(?:;.*| on cluster .*|\s*)$`)
+
+// parseJobID skips what a site's wrappers print, and the name of the cluster. If it finds none, the queue has the id.
 func parseJobID(out string) string {
-	out = strings.TrimSpace(out)
-	id, _, _ := strings.Cut(out[strings.LastIndexAny(out, " \n")+1:], ";")
-	return id
+	if m := jobIDLine.FindStringSubmatch(out); m != nil {
+		return m[1]
+	}
+	return ""
 }
 
 // findLaunches returns those in the queue, and those that have ended and still have files.
@@ -187,6 +207,8 @@ func (p *pilotProvider) List(ctx context.Context) (all []provider.Status, err er
 	for id, status := range launches {
 		if status.Phase == provider.Ended && !p.options.hasOutput {
 			status.Reason += ": " + cmp.Or(readLastLines(p.filePrefix+id+".log"), "it has written no log to "+filepath.Dir(p.filePrefix))
+		} else if status.Phase == provider.Queued && lastingReason.MatchString(status.Reason) {
+			status.Phase, status.Reason = provider.Ended, "it would wait for ever ("+status.Reason+"): ask for a --time and a size that the site allows"
 		}
 		all = append(all, status)
 	}

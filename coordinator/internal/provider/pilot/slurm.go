@@ -65,6 +65,13 @@ func (s *slurm) listNodeKinds(ctx context.Context) (kinds []nodeKind, err error)
 			kinds = append(kinds, nodeKind{name, a})
 		}
 	}
+	var seconds int64 // a job must suit each of its partitions
+	for _, kind := range kinds {
+		seconds = lowerLimit(seconds, kind.seconds)
+	}
+	for i := range kinds {
+		kinds[i].seconds = seconds
+	}
 	if err == nil && len(kinds) == 0 {
 		err = fmt.Errorf("%w: Slurm has no partition %s: give `-- -p NAME` one of %s", provider.ErrSettings, cmp.Or(wanted, "by default"), strings.Join(slices.Compact(names), ", "))
 	}
@@ -104,6 +111,9 @@ func (s *slurm) listJobs(ctx context.Context) (jobs []provider.Status, err error
 		switch state := row[2]; state {
 		case "PENDING", "CONFIGURING", "REQUEUED", "REQUEUE_HOLD", "RESV_DEL_HOLD":
 			job.Phase, job.Reason = provider.Queued, strings.TrimPrefix(row[4], "None")
+			if strings.Contains(s.values["--partition"], ",") && lastingReason.MatchString(job.Reason) {
+				job.Reason += " in one of its partitions"
+			}
 			job.ExpectedAt, _ = time.ParseInLocation("2006-01-02T15:04:05", row[3], time.Local) // or N/A
 		case "COMPLETED", "CANCELLED", "FAILED", "TIMEOUT", "PREEMPTED", "NODE_FAIL", "BOOT_FAIL", "OUT_OF_MEMORY", "DEADLINE":
 			job.Phase, job.Reason = provider.Ended, state

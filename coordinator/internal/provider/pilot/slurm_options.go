@@ -57,7 +57,8 @@ func (v sbatchValues) interpret() (o userOptions) {
 	tasks := cmp.Or(v.count("--ntasks-per-node"), v.count("--ntasks")/nodes)
 	o.gpus = cmp.Or(countGPUs(v["--gres"]), v.count("--gpus-per-node"), v.count("--gpus")/nodes, v.count("--gpus-per-task")*max(tasks, 1))
 	o.cpus = max(v.count("--cpus-per-task")*max(tasks, 1), tasks, v.count("--cpus-per-gpu")*o.gpus, v.count("--mincpus"))
-	o.memory = cmp.Or(parseMebibytes(v["--mem"], "m"), parseMebibytes(v["--mem-per-cpu"], "m")*o.cpus, parseMebibytes(v["--mem-per-gpu"], "m")*o.gpus)
+	o.memoryPerCPU, o.memoryPerGPU = parseMebibytes(v["--mem-per-cpu"], "m"), parseMebibytes(v["--mem-per-gpu"], "m")
+	o.memory = cmp.Or(parseMebibytes(v["--mem"], "m"), o.memoryPerCPU*o.cpus, o.memoryPerGPU*o.gpus)
 	o.seconds = parseSlurmTime(cmp.Or(v["--time-min"], v["--time"]))
 	o.wholeNodes = v.hasAny("--exclusive") && v["--exclusive"] == ""
 	o.hasOutput = v.hasAny("--output", "--error")

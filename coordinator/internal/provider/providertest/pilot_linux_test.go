@@ -70,8 +70,9 @@ func enterStandIns(t *testing.T) {
 	}
 	for name, line := range map[string]string{
 		"sinfo":  `printf '%s\n' 'cpu*|64|32|256000|(null)|9|infinite' 'gpu|16|UNLIMITED|9000|gpu:t4:1|8|2:00:00' 'gpu|48|UNLIMITED|90000|gpu:a100:4(S:0,1)|2|2:00:00' 'lab|4|UNLIMITED|1|(null)|1|30:00'`,
-		"squeue": "true",
-		"sbatch": `echo "sbatch: error: $REFUSAL" >&2; exit 1`,
+		"squeue": `[ -z "$PENDING" ] || echo "$(cat "$XDG_CACHE_HOME/name")|17|PENDING|N/A|$PENDING"`,
+		"sbatch": `[ -z "$REFUSAL" ] || { echo "sbatch: error: $REFUSAL" >&2; exit 1; }
+			echo "${2#*=}" >"$XDG_CACHE_HOME/name"; printf 'Submitted batch job 17 on cluster a\n90 hours left\n'`,
 	} {
 		writeProgram(t, filepath.Join(dir, name), "#!/bin/sh\n"+line)
 	}
@@ -106,6 +107,24 @@ func TestSbatchRefusals(t *testing.T) {
 	}
 }
 
+func TestJobThatWouldWaitForEver(t *testing.T) {
+	enterStandIns(t)
+	p := openPilots(t, slurmSettings(""))
+	status, err := p.Start(t.Context(), NewRequest(t, p, 0))
+	if err != nil || status.ProviderID != "17" {
+		t.Fatalf("started %+v, %v", status, err)
+	}
+	for reason, want := range map[string]provider.Phase{
+		"PartitionTimeLimit": provider.Ended, "QOSMaxWallDurationPerJobLimit": provider.Ended, "QOSMinGRES": provider.Ended,
+		"QOSMaxJobsPerUserLimit": provider.Queued, "PartitionDown": provider.Queued,
+	} {
+		t.Setenv("PENDING", reason)
+		if got := Find(t, p, status.LaunchID); got.Phase != want || !strings.Contains(got.Reason, reason) {
+			t.Errorf("%s: %+v", reason, got)
+		}
+	}
+}
+
 func TestPilotOptions(t *testing.T) {
 	enterStandIns(t)
 	for _, tt := range []struct {
@@ -119,6 +138,8 @@ func TestPilotOptions(t *testing.T) {
 		{slurmSettings("-p gpu -G 1 --cpus-per-gpu 4 --mem-per-cpu=100"), "4 400 1 0 120", "--nodes=1 --time=120 -p"},
 		{slurmSettings("--exclusive -t 90"), "32 256000 0 0 90", "--nodes=1 --cpus-per-task=1 --mem=0 --exclusive"},
 		{slurmSettings("-p lab -n 3"), "3 0 0 0 30", "--nodes=1 --time=30 -p"},
+		{slurmSettings("-p cpu,gpu"), "32 256000 0 0 120", "--nodes=1 --time=120 "},
+		{slurmSettings("--mem-per-cpu=100"), "32 3200 0 0 1440", "--nodes=1 --time=1440 --cpus-per-task=3 --mem-per"},
 		{pbsSettings(""), "8 16384 0 0 120", "-l place=scatter,select=1:mem=256mb:ncpus=1,walltime=2:00:00 <<"},
 		{pbsSettings("-l select=2:ncpus=4:mpiprocs=4:model=rom -lwalltime=30:00"), "4 16384 0 2 30", "-l place=scatter,select=2:mem=256mb:model=rom:ncpus=4,walltime=30:00 <<"},
 		{pbsSettings("-l ncpus=2,mem=1GB -q big"), "2 1024 0 1 120", "-l mem=1GB,ncpus=2,walltime=2:00:00 -q big"},
