@@ -57,7 +57,7 @@ func findWantedPools(d directory, owner *endpoint) func(pool string) bool {
 	// One at a time: trying a lock looks to others like holding it.
 	turn := flock.New(d.path("pools-lock"), flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
 	_ = turn.Lock() // without it, machines end a moment later
-	defer turn.Close()
+	defer func() { _ = turn.Close() }()
 	isHeld := map[string]bool{}
 	files, _ := os.ReadDir(d.path("pools")) // it is missing until a pool is held
 	for _, file := range files {

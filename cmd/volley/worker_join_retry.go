@@ -92,7 +92,7 @@ func findCoordinator(ctx context.Context, addrs []string, ca pki.Fingerprint) (s
 			}
 			answers <- answer{addr, err}
 		})
-		defer timer.Stop()
+		defer timer.Stop() //nolint:revive // all tries are pending until one has answered
 	}
 	var failures []string
 	for range addrs {

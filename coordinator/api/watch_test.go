@@ -217,7 +217,7 @@ func TestWatchOfPurgedJob(t *testing.T) {
 		top.job = 99
 		c.api.hub.topics[99] = top
 	})
-	c.api.Release(nil, []state.Effect{state.ForgetEffect{Job: 99}})
+	c.api.Release(state.New(), []state.Effect{state.ForgetEffect{Job: 99}})
 	_, err := s.Recv()
 	wantStatus(t, err, codes.NotFound, `no job "99"`)
 }

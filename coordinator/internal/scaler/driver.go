@@ -152,7 +152,7 @@ func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool,
 	if err != nil {
 		return nil, err
 	}
-	defer p.Close()
+	defer func() { _ = p.Close() }()
 	offers, err := fetchOffers(ctx, p)
 	if err != nil {
 		return nil, err

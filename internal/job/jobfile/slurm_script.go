@@ -43,7 +43,7 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 		}
 	}
 	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && srunRE.MatchString(script) {
-		r.warn(at.diag("command", "the script calls srun, which works only under Slurm", "start the program without it; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
+		r.warn(at.diag("command", "the script calls srun, which does not work in a task", "start the program without it; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
 	}
 }
 

@@ -63,7 +63,7 @@ func splitMIME(t *testing.T, header textproto.MIMEHeader, body io.Reader) (parts
 func newMachine(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	for _, name := range strings.Fields("sh bash mktemp chmod cat tail sed date curl sleep") {
+	for name := range strings.FieldsSeq("sh bash mktemp chmod cat tail sed date curl sleep") {
 		path, err := exec.LookPath(name)
 		must(t, err)
 		must(t, os.Symlink(path, filepath.Join(dir, name)))

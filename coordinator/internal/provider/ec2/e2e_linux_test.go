@@ -85,7 +85,7 @@ func TestJobOutlastsRefusalAndNotice(t *testing.T) {
 	ec2test.Serve(t, cloud)
 	c := startCluster(t)
 	create := regexp.MustCompile(`(?m)^volley (pool create .*)`).FindStringSubmatch(readManual(t))[1] + " --idle 1s --binary " + c.dir + "/volley"
-	for _, arg := range strings.Fields("--notices=none --notice-file=notice --task-user=none --peer=off") {
+	for arg := range strings.FieldsSeq("--notices=none --notice-file=notice --task-user=none --peer=off") {
 		create += " --worker-arg=" + arg
 	}
 	if !strings.Contains(c.runVolley(create+" --dry-run"), "Type=instant") {
