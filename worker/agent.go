@@ -230,7 +230,7 @@ func (a *Agent) openProcesses() error {
 		MaxOutputBytes: c.MaxOutputBytes, MinFreeBytes: c.MinFreeBytes, StatDisk: c.statDisk, Retention: c.Retention, Unneeded: c.Unneeded,
 		Supervisor: c.Supervisor, Apart: c.Apart, Orphan: c.Orphan, Sandbox: c.Sandbox,
 		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
-		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots, InPod: c.InPod,
+		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots, InPod: c.InPod, ProvidesProgram: c.Launch != "" && !c.InPod,
 		ArchiveOutput: c.OutputStore != "" || c.UseCoordinatorStore, ArchiveEvery: c.storeOutputEvery,
 		Devices: a.devs, Logger: a.log, Launched: c.Launch != "",
 		Agent: executor.Agent{

@@ -159,6 +159,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		return err
 	}
 	o.from.Pool, r.options.from.Pool = target.GetName(), target.GetName()
+	o.from.SendData = target != nil && !pools.SharesFiles(target.GetProvider())
 	l, err := loadJob(ctx, a, &o.from)
 	if o.from.Stdin != "" {
 		defer os.Remove(o.from.Stdin) // best effort

@@ -77,6 +77,8 @@ type Config struct {
 	ImageBytes     int64
 	MountRoots     []string
 	InPod          bool
+	// ProvidesProgram puts `volley` last on the PATH of all tasks: nobody has installed it on a pool's machine.
+	ProvidesProgram bool
 
 	// ArchiveOutput copies the output of tasks to Store, once in ArchiveEvery (0: the default of package logs).
 	ArchiveOutput bool

@@ -38,6 +38,7 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			set, err = dataset.Open(ctx, spec, blobs)
 		}
 		if err == nil {
+			set = set.OnThisNode()
 			reader := set.NewReader(ctx)
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()

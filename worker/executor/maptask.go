@@ -53,8 +53,8 @@ const (
 )
 
 // lostOutputWarning takes the name of one such file.
-const lostOutputWarning = "files written beside an input from S3, such as %q, are deleted with it: " +
-	"write outputs to a `workdir`, or upload them"
+const lostOutputWarning = "files written beside the copy of an input, such as %q, are deleted with it: " +
+	"write them to the task's directory and name them in `outputs`, or to a `workdir`"
 
 // failedAfterRows is the reason of a task that no record has made fail. Its rows are reported while it runs, and
 // cannot be taken back.

@@ -32,10 +32,10 @@ func openFetched(cfg *Config, adopted []*Adopted) (*fetch.Store, error) {
 	return fetch.Open(cfg.path(fetchDir), running, fetch.Limits{}, cfg.Logger)
 }
 
-// objectSource returns the source of a job whose records are objects in S3.
+// objectSource returns the source of a job whose records are objects in S3, or files that were sent.
 func objectSource(j *Job, set *dataset.Set, node string, log *slog.Logger) fetch.Source {
 	client := cmp.Or(j.s3, remote.OwnClient())
-	return fetch.Source{
+	source := fetch.Source{
 		Object: func(record uint64) remote.Object {
 			f, _ := set.File(record)
 			return remote.Object{URL: f.URL, ETag: f.ETag, Size: f.Size}
@@ -44,6 +44,10 @@ func objectSource(j *Job, set *dataset.Set, node string, log *slog.Logger) fetch
 			return addFetchRemedy(remote.Download(remote.WithOutageLog(remote.WithClient(ctx, client), log), o, w), node, j.s3 != nil)
 		},
 	}
+	if set.UsesCopies() {
+		source.WriteCopy = set.WriteCopy
+	}
+	return source
 }
 
 // addFetchRemedy says whose credentials or disk an error of a download is about. err may be nil.

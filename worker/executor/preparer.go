@@ -128,17 +128,19 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if data == nil {
 		return nil
 	}
-	digests, _ := dataset.BlobsOf(data)
-	blobs := make([]*volleyv1.Input, len(digests))
-	for i, digest := range digests {
-		blobs[i] = blobInput(digest)
-	}
-	if _, err := p.fetchInputs(ctx, blobs, j); err != nil {
+	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout()})
+	if err := p.fetchDataBlobs(ctx, j, prep, digests); err != nil {
 		return err
 	}
-	prep.dataBlobs = blobs
-	if prep.data.Set, err = dataset.Open(ctx, j.Spec, stagedBlobs{p.stage}); err != nil {
+	set, err := dataset.Open(ctx, j.Spec, stagedBlobs{p.stage})
+	if err != nil {
 		return err
+	}
+	prep.data.Set = set.OnThisNode()
+	if _, isFiles := set.File(0); !isFiles || prep.data.UsesCopies() {
+		if err := p.fetchDataBlobs(ctx, j, prep, data.GetCopies()); err != nil {
+			return err
+		}
 	}
 	if grow := j.Spec.GetSpace().GetMap().GetGrow(); grow != nil {
 		prep.data.Set = prep.data.GrownTo(grow.GetMaxRecords())
@@ -154,6 +156,19 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	prep.setParamNames(data.GetColumns())
 	prep.encodedData, err = encodeDataSet(j.Spec)
 	return err
+}
+
+// fetchDataBlobs adds to prep.dataBlobs.
+func (p *preparer) fetchDataBlobs(ctx context.Context, j *Job, prep *Prepared, digests [][]byte) error {
+	blobs := make([]*volleyv1.Input, len(digests))
+	for i, digest := range digests {
+		blobs[i] = blobInput(digest)
+	}
+	if _, err := p.fetchInputs(ctx, blobs, j); err != nil {
+		return err
+	}
+	prep.dataBlobs = append(prep.dataBlobs, blobs...)
+	return nil
 }
 
 // prepareInputs fetches the input files of j and builds its project from them.
@@ -276,9 +291,9 @@ func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, pr
 	return err
 }
 
-// prepareTools installs `volley` for ranks, and for tasks in an image, which do not see the node's.
+// prepareTools installs `volley` for ranks, for tasks in an image, which do not see the node's, and on nodes that have none.
 func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
-	if spec.GetMultiNode() == nil && !prep.inImage && len(spec.GetAws().GetUlimits()) == 0 {
+	if spec.GetMultiNode() == nil && !prep.inImage && !p.cfg.ProvidesProgram && len(spec.GetAws().GetUlimits()) == 0 {
 		return nil
 	}
 	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })

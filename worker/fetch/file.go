@@ -79,7 +79,12 @@ func (f *file) download() error {
 	if err != nil {
 		return fmt.Errorf("store %s: %w", f.object.URL, err)
 	}
-	if err = f.job.source.Download(f.ctx, f.object, out); err == nil {
+	if source := f.job.source; source.WriteCopy != nil {
+		err = source.WriteCopy(f.ctx, f.record, out)
+	} else {
+		err = source.Download(f.ctx, f.object, out)
+	}
+	if err == nil {
 		f.stored, err = makeReadableByAll(out)
 	}
 	return errors.Join(err, out.Close())

@@ -23,6 +23,8 @@ type Source struct {
 	Object func(record uint64) remote.Object
 	// Download is remote.Download with the job's credentials.
 	Download func(ctx context.Context, o remote.Object, w io.Writer) error
+	// WriteCopy, if set, replaces Download: the files came with the job.
+	WriteCopy func(ctx context.Context, record uint64, w io.Writer) error
 }
 
 // Job has the files of one job. Store.mu guards the fields that change, and is held for unexported methods.

@@ -43,6 +43,9 @@ func ParseTarget(text string) (*volleyv1.Pool, error) {
 	return pool, err
 }
 
+// SharesFiles reports whether the machines of a provider are known to see the submitter's files.
+func SharesFiles(p *volleyv1.Provider) bool { return p.GetSlurm() != nil || p.GetPbs() != nil }
+
 // IsReservedName reports whether ParseTarget has another use for the name of a pool.
 func IsReservedName(name string) bool {
 	return newProvider(name) != nil || strings.HasPrefix(name, embedded.RunPoolPrefix)

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -101,6 +102,10 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	}
 	if (s.Embedded == nil || o.Remote) && j.Spec.GetWorkdir() == "" {
 		warnings = append(warnings, largeFileWarnings(j.Spec)...)
+	}
+	if m := j.Spec.GetSpace().GetMap(); o.SendData && m.GetData().GetSharedPath() != "" {
+		warnings = append(warnings, fmt.Sprintf("%s is not sent, so nodes need it at the same path: a map sends at most %s, and no files that need others beside them",
+			render.Clean(m.GetOver()), render.Bytes(dataset.MaxSentBytes)))
 	}
 	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && sandbox.PathToShow(to+"/part", "") != "" {
 		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")

@@ -39,6 +39,8 @@ type BuildOptions struct {
 	Partitions bool
 	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
 	Temporary bool
+	// Send: nodes may not see local files, so they are copied to blobs, up to MaxSentBytes.
+	Send bool
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
@@ -93,7 +95,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
-	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6}, nil
+	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6}, nil
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
@@ -199,11 +201,8 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 	if b.data.Index, err = b.blobs.put(b.index.encode()...); err != nil {
 		return err
 	}
-	if b.at.bucketURL == "" && len(b.data.GetCopies()) == 0 {
-		b.data.SharedPath = b.at.path(b.index.files.at(0))
-		for !utf8.ValidString(b.data.GetSharedPath()) { // a string of the API cannot hold it
-			b.data.SharedPath = filepath.Dir(b.data.GetSharedPath())
-		}
+	if len(b.data.GetCopies()) == 0 {
+		b.data.SharedPath = b.firstPath()
 	}
 	b.data.Tasks = b.data.GetRecords()
 	if !HasShards(b.m) {
@@ -216,6 +215,18 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 	b.data.Tasks = layout.Tasks()
 	b.data.Layout, err = b.blobs.put(layout.Encode())
 	return err
+}
+
+// firstPath returns the path of the first file, or of a folder above it; empty in S3.
+func (b *builder) firstPath() string {
+	if b.at.bucketURL != "" {
+		return ""
+	}
+	path := b.at.path(b.index.files.at(0))
+	for !utf8.ValidString(path) { // a string of the API cannot hold it
+		path = filepath.Dir(path)
+	}
+	return path
 }
 
 // countRecord adds the next record to the total and to the shards.
@@ -235,6 +246,10 @@ func (b *builder) countRecord(size uint32) error {
 	return nil
 }
 
+func (b *builder) sendsFiles() bool {
+	return b.o.Send && b.at.bucketURL == "" && b.bytes <= MaxSentBytes
+}
+
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
@@ -243,6 +258,11 @@ func (b *builder) addFiles() error {
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
 		var err error
 		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
+			return err
+		}
+	}
+	if b.sendsFiles() {
+		if err := b.copyRecordFiles(); err != nil {
 			return err
 		}
 	}

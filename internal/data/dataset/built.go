@@ -17,6 +17,8 @@ import (
 // Built holds the blobs of a new data set until they are uploaded. It is a Blobs. Its methods are safe
 // for concurrent use, except AddToIdentities.
 type Built struct {
+	// firstPath is what DataSet.shared_path is without copies.
+	firstPath string
 	// ModifiedAt is the time of the newest file, in Unix milliseconds.
 	ModifiedAt int64
 

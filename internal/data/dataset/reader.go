@@ -77,7 +77,7 @@ func (r *Reader) checkRange(record uint64) error {
 func (r *Reader) file(record uint64) (values [3]string, err error) {
 	at, f := r.set.at, r.set.index.files.at(int(record))
 	var where string
-	if at.bucketURL == "" {
+	if !r.set.IsRemote() {
 		if where = at.path(f); !r.unchecked {
 			err = at.check(f)
 		}

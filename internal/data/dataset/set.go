@@ -32,6 +32,8 @@ type Set struct {
 	globRoot string
 	// grows: the map has Map.grow.
 	grows bool
+	// copied says where each file is in data.Copies; nil unless OnThisNode has chosen those.
+	copied []copiedFile
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -128,8 +130,8 @@ func (s *Set) GrownTo(records uint64) *Set {
 	return &grown
 }
 
-// IsRemote reports whether the records are objects in S3, which tasks need as local files.
-func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" }
+// IsRemote reports whether the records are objects in S3 or copies, which tasks need as local files.
+func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" || s.UsesCopies() }
 
 // NewReader returns a reader that works until ctx ends. It opens no file yet. In a compressed table it
 // can only read on or start again, so keep it for successive tasks.
@@ -153,9 +155,9 @@ func (s *Set) RecordsName() string {
 type File struct {
 	// Name is relative to the job file if the file is below it, else absolute. In S3 it is the key.
 	Name string
-	// Path is absolute; empty in S3.
+	// Path is absolute; empty if the set IsRemote.
 	Path string
-	// URL and ETag are set in S3.
+	// URL and ETag are set in S3. The URL of a copy is its path on the submitter's machine.
 	URL, ETag string
 	Size      int64
 }
@@ -166,6 +168,9 @@ func (s *Set) File(record uint64) (File, bool) {
 		return File{}, false
 	}
 	f := s.index.files.at(int(record))
+	if s.UsesCopies() {
+		return File{Name: f.name, URL: s.at.path(f), Size: f.size}, true
+	}
 	if s.IsRemote() {
 		return File{Name: f.name, URL: s.at.label(f), ETag: f.etag, Size: f.size}, true
 	}
@@ -192,7 +197,7 @@ func (s *Set) HasFilesOf(ctx context.Context, m *sharding.Manifest, shards *shar
 		if same = same && n < s.index.files.n; same {
 			f := s.index.files.at(n)
 			same = f.name == path && f.size == size
-			if len(s.data.GetCopies()) == 0 {
+			if s.isFiles() || len(s.data.GetCopies()) == 0 {
 				sameTimes = sameTimes && f.modTime == modTime
 			} else { // the index has no time for a copy, but this machine may have the file
 				f.modTime = modTime
@@ -204,12 +209,12 @@ func (s *Set) HasFilesOf(ctx context.Context, m *sharding.Manifest, shards *shar
 	if !same || n != s.index.files.n {
 		return false
 	}
-	return sameTimes || len(s.data.GetCopies()) > 0 && s.copiesMatch(ctx, m, shards, digests)
+	return sameTimes || !s.isFiles() && len(s.data.GetCopies()) > 0 && s.copiesMatch(ctx, m, shards, digests)
 }
 
 // copiesMatch reports whether the copies of a table have the content of a manifest's files.
 func (s *Set) copiesMatch(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
-	blobs := make([][]byte, len(s.data.GetCopies())) // at most maxCopyBytes in all
+	blobs := make([][]byte, len(s.data.GetCopies())) // at most MaxSentBytes in all
 	for n, digest := range s.data.GetCopies() {
 		var err error
 		if blobs[n], err = readBlob(ctx, s.blobs, digest, "copy"); err != nil {

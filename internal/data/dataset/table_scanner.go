@@ -123,7 +123,9 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 		if s.areWorkbooks {
 			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
 		}
-		return nil, nil
+		if !s.sendsFiles() {
+			return nil, nil
+		}
 	}
 	copies := make([]copiedFile, s.found.n)
 	perBlob := (len(copies) + maxCopies - 1) / maxCopies

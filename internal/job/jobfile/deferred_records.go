@@ -68,7 +68,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		r.late = &lateNames{steps: late.GetSteps()}
 	}
 	dir, options, read := spec.GetSubmitDir(), buildOptions(records), proto.CloneOf(m)
-	read.Format = records.GetFormat()
+	read.Format, options.Send = records.GetFormat(), sendsFiles(m)
 	if rowsFile != "" {
 		dir, read.Over, read.Format, options.Temporary = filepath.Dir(rowsFile), filepath.Base(rowsFile), volleyv1.MapFormat_MAP_FORMAT_JSONL, true
 	}
@@ -172,6 +172,11 @@ func documentOfSpec(spec *volleyv1.JobSpec) *node {
 	return root
 }
 
+// sendsFiles reports whether the records of a map are files that travel with it.
+func sendsFiles(m *volleyv1.Map) bool {
+	return m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && len(m.GetData().GetCopies()) > 0
+}
+
 // WhyKeepRecords says why a worker on another machine than the submitter's leaves a deferred map the records that
 // were read at its submit; "": it reads them again. A small table travels with its job, so a file of that name
 // here may be another one, unless it was written since.
@@ -200,7 +205,7 @@ func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 		paths = append(paths, f.Path)
 	}
 	since := spec.GetDeferred().GetRecords().GetReadAt() - maxClockSkewMS
-	if len(m.GetData().GetCopies()) > 0 && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
+	if len(m.GetData().GetCopies()) > 0 && !sendsFiles(m) && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
 		return m.GetOver() + " has not been written since"
 	}
 	return ""

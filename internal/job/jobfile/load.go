@@ -232,7 +232,9 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // loadMap reads the data set of a map, and checks the placeholders against its
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
-	built, err := dataset.Build(ctx, l.dir, m, buildOptions(newDeferredRecords(root, m)))
+	options := buildOptions(newDeferredRecords(root, m))
+	options.Send = l.o.SendData
+	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -250,7 +252,29 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		return err
 	}
 	warnOfPartitions(l.report, l.data.set, m, root)
+	if sendsFiles(m) {
+		return warnOfUnsentFiles(ctx, l.report, l.data.set, root)
+	}
 	return nil
+}
+
+// warnOfUnsentFiles names a file such as a.txt or a.jpg.json beside the record a.jpg: a library may look for it.
+func warnOfUnsentFiles(ctx context.Context, r *report, set *dataset.Set, root *node) error {
+	others, err := filesBesideRecords(ctx, set)
+	withoutExtension := func(path string) string { return path[:len(path)-len(filepath.Ext(path))] }
+	byStem := map[string]string{}
+	for path := range others {
+		byStem[withoutExtension(path)] = filepath.Base(path)
+	}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		if name := cmp.Or(byStem[record.Path], byStem[withoutExtension(record.Path)]); name != "" {
+			r.warn(root.get("map").get("over").diag("map.over", fmt.Sprintf("files beside the records, such as %q, are not sent", name),
+				"if tasks read them, copy the folder to the same path on the machines with `rsync -a`"))
+			break
+		}
+	}
+	return err
 }
 
 // deferMap is loadMap for records that a dependency may yet write. Those that are there now stand in for them

@@ -278,6 +278,15 @@ func TestSidecars(t *testing.T) {
 			}
 			return ids
 		}
+		writeFile(t, filepath.Join(top, "p/sent.yaml"), "command: [python3, t.py, '{path}']\nmap: {over: in/*.jpg}")
+		sent, err := Load(t.Context(), filepath.Join(top, "p/sent.yaml"), Options{SendData: true})
+		if err != nil || sendsFiles(sent.Spec.GetSpace().GetMap()) == counts {
+			t.Fatalf("%s: %v; want the files to stay in place: %v", program, err, counts)
+		}
+		if !strings.Contains(fmt.Sprint(sent.Warnings), "are not sent") {
+			t.Errorf("%s: no warning of the labels: %v", program, sent.Warnings)
+		}
+		sent.Close()
 		before := identities()
 		writeFile(t, filepath.Join(top, "p/in/a.txt"), "horse")
 		if after := identities(); (before[0] == after[0]) == counts || before[1] != after[1] {
