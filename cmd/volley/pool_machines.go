@@ -68,7 +68,7 @@ func printProvider(a *app, info *volleyv1.PoolInfo, launches []*volleyv1.Launch)
 		return nil
 	}
 	a.printf("\n")
-	if err := render.One(a.out, render.FormatYAML, render.Object{{Name: "provider", Value: render.Message(info.GetPool().GetProvider())}}); err != nil {
+	if err := render.One(a.out, render.FormatYAML, render.Object{{Name: "provider", Value: render.SetFields(info.GetPool().GetProvider())}}); err != nil {
 		return err
 	}
 	if reason := info.GetPausedReason(); reason != "" {

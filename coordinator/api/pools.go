@@ -105,6 +105,10 @@ func (s *poolService) ListPools(ctx context.Context, _ *volleyv1.ListPoolsReques
 		out.Pools = st.Pools().List()
 		for _, info := range out.Pools {
 			st.Launches().Describe(info, time.Now().UnixMilli())
+			if info.GetMachines() > 0 {
+				cpus, gpus := st.UseOfMachines(info.GetPool().GetName())
+				info.UsedCpuMilli, info.UsedGpuMilli = max(info.UsedCpuMilli, cpus), max(info.UsedGpuMilli, gpus)
+			}
 			info.Pool = visiblePool(ctx, info.Pool)
 		}
 	}); err != nil {

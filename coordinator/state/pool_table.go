@@ -258,6 +258,21 @@ func (t *PoolTable) describePool(p *Pool, workers []*Worker) *volleyv1.PoolInfo 
 	return info
 }
 
+// UseOfMachines returns what tasks hold on the nodes of a pool, also those that count for another pool.
+func (s *State) UseOfMachines(pool string) (cpuMilli, gpuMilli uint64) {
+	for _, w := range s.workers.listed {
+		if w.Pool() != pool {
+			continue
+		}
+		for _, id := range w.leases {
+			l := s.Lease(id)
+			each := slotAmounts(l)
+			cpuMilli, gpuMilli = cpuMilli+each[QuotaCPUs]*l.slots, gpuMilli+each[QuotaGPUs]*l.slots
+		}
+	}
+	return cpuMilli, gpuMilli
+}
+
 // usedIn returns the counters of a pool; nil: it has no leases.
 func (t *PoolTable) usedIn(pool string) *quotaAmounts {
 	if pool == BuiltInPool {

@@ -36,6 +36,22 @@ var jsonFields = map[protoreflect.FullName]bool{
 // Message turns a message into an Object.
 func Message(m proto.Message) Object { return message(m.ProtoReflect()) }
 
+// SetFields is Message without the fields that are not set, for people to read.
+func SetFields(m proto.Message) (o Object) {
+	r := m.ProtoReflect()
+	for _, field := range message(r) {
+		f := r.Descriptor().Fields().ByJSONName(field.Name)
+		if !r.Has(f) {
+			continue
+		}
+		if inner, ok := r.Get(f).Interface().(protoreflect.Message); ok {
+			field.Value = SetFields(inner.Interface())
+		}
+		o = append(o, field)
+	}
+	return o
+}
+
 func message(m protoreflect.Message) Object {
 	fields := m.Descriptor().Fields()
 	o := make(Object, 0, fields.Len())

@@ -13,7 +13,8 @@ import (
 // Money writes an amount in whatever currency: 31.20, and 0.0031 where that would be 0.00.
 func Money(v float64) string {
 	if v != 0 && v < 0.0995 && v > -0.0995 {
-		return strconv.FormatFloat(v, 'g', 2, 64)
+		rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 2, 64), 64) // it is a number
+		return strconv.FormatFloat(rounded, 'f', -1, 64)
 	}
 	return strconv.FormatFloat(v, 'f', 2, 64)
 }

@@ -28,7 +28,7 @@ func TestTaken(t *testing.T) {
 
 func TestMoney(t *testing.T) {
 	t.Parallel()
-	for want, v := range map[string]float64{"0.00": 0, "0.0031": 0.0031, "0.08": 0.08, "0.41": 0.41, "31.20": 31.2, "1234.50": 1234.5} {
+	for want, v := range map[string]float64{"0.00": 0, "0.000055": 5.512e-5, "0.0031": 0.0031, "0.08": 0.08, "0.41": 0.41, "31.20": 31.2, "1234.50": 1234.5} {
 		if got := Money(v); got != want {
 			t.Errorf("%v is %q, want %q", v, got, want)
 		}
