@@ -172,7 +172,8 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
-		r.Files = taskFiles(ctx, s, job, s.embedded != nil && spec.GetPlacement().GetPool() == "")
+		isLocal := s.embedded != nil && spec.GetPlacement().GetPool() == ""
+		r.Files, r.LosesFiles = taskFiles(ctx, s, job, isLocal), !isLocal && losesFiles(ctx, s, job)
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
 		r.Remarks = e.Remarks
@@ -242,14 +243,29 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job, isLocal bool)
 	}
 	dir, attempts := d.GetChild().GetWorkdir(), d.GetChild().GetAttempts()
 	switch {
-	case err != nil || dir == "" || len(attempts) == 0:
+	case err != nil || dir == "" || len(attempts) == 0 || isInLaunchDir(dir):
 		return ""
-	case strings.Contains(dir, "/"+launchDirPrefix):
-		return "the tasks' directories are deleted when their machines end: `outputs` keeps files"
 	case job.GetSize() > 1:
 		return fmt.Sprintf("a directory for each task: `volley results %s --dirs` lists them", job.Id)
 	}
 	return dir + " on " + attempts[len(attempts)-1].GetNode()
+}
+
+func isInLaunchDir(path string) bool { return strings.Contains(path, "/"+launchDirPrefix) }
+
+// losesFiles reports whether tasks have left files on machines of a pool. It asks about a sample that begins with
+// the last task: the first ones are often reused, or their machines have ended.
+func losesFiles(ctx context.Context, s *session, job *volleyv1.Job) bool {
+	const sample, timeout = 16, 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	size := job.GetSize()
+	for n := uint64(0); n < size; n += (size + sample - 1) / sample {
+		if d, err := s.Job(ctx, client.ChildRef(job, size-1-n)); err == nil && isInLaunchDir(d.GetChild().GetWorkdir()) {
+			return true
+		}
+	}
+	return false
 }
 
 // localFiles is taskFiles for an embedded instance: `.volley/worker/work/3`, or `…/{1,3}` if

@@ -26,6 +26,10 @@ func parseRunTarget(o runOptions) (*volleyv1.Pool, error) {
 	if err != nil {
 		return nil, usagef("--on: %w", err)
 	}
+	if p := target.GetProvider(); p.GetSsh() != nil || pools.SharesFiles(p) {
+		// The job runs in its user's own account, as it does without --on. A later argument wins.
+		p.WorkerArgs = append([]string{"--task-user=none"}, p.WorkerArgs...)
+	}
 	return target, nil
 }
 

@@ -5,6 +5,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -87,6 +88,12 @@ func TestPoolsOnHosts(t *testing.T) {
 			u.mustRun(strings.Fields(strings.Replace(create, " -- ", u.workerFlags+" --idle 2s -- ", 1))...)
 			u.mustRun("submit", u.write("job.yaml", "array: 1000\nrun: until [ -e "+u.dir+"/go ]; do sleep 0.2; done; echo task {index}\n"))
 			waittest.Until(t, "two workers", func() bool { return len(strings.Fields(u.mustRun("nodes", "-o", "name"))) >= 2 })
+			waittest.Until(t, "CPUs in use", func() bool {
+				return !strings.Contains(u.mustRun("pool", "show", pool, "-o", "yaml"), "usedCpuMilli: 0")
+			})
+			if shown := u.mustRun("pool", "show", pool); strings.Contains(shown, "binary:") {
+				t.Errorf("a setting that was not given is shown:\n%s", shown)
+			}
 			// Other tests start workers by hand, with --token.
 			for _, line := range hoststest.Processes("volley1.") {
 				if strings.Contains(line, "--launch") || strings.Contains(line, bed.Dir) {
@@ -109,6 +116,22 @@ func TestPoolsOnHosts(t *testing.T) {
 			u.wantOutput("rank 1 of 2", "logs", "1")
 		})
 	}
+}
+
+func TestMapOnHostWithoutItsFiles(t *testing.T) {
+	t.Parallel()
+	bed := hoststest.Start(t, "ssh")
+	if bed == nil {
+		return
+	}
+	u := newHostsUser(t, "ssh", bed.Env)
+	u.addr = ""
+	u.write("a.jpg", "cat\n")
+	u.write("b c.jpg", "dog\n")
+	job := u.write("job.yaml", "map: {over: '*.jpg'}\nrun: volley version && echo {stem} $(cat {path}) $(id -u) && if [ {index} = 1 ]; then touch left; fi\n")
+	on := "ssh:gpu1 --worker-arg=--notices=none --setup 'rm -f " + u.dir + "/*.jpg'"
+	u.wantOutput("files that are lost", "run", job, "--on", on)
+	u.wantOutput("b c dog "+strconv.Itoa(os.Getuid())+"\n", "logs", "1:1")
 }
 
 // It waits for most of two minutes, the shortest allocation that a pool takes.

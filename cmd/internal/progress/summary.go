@@ -43,6 +43,8 @@ type Report struct {
 	Hint string
 	// Files describes where the tasks have left files. If it is empty, no line is printed.
 	Files string
+	// LosesFiles: tasks have left files on machines that a pool will end.
+	LosesFiles bool
 	// Inputs are the jobs whose outputs it takes.
 	Inputs []*volleyv1.JobInput
 	// Remarks on tasks that succeeded, most first.
@@ -136,6 +138,9 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
+	}
+	if r.LosesFiles {
+		fmt.Fprintf(&b, "  %s tasks wrote files that are lost when their machines end: name them in `outputs` to keep them\n", r.Style.Yellow("warning:"))
 	}
 	if r.Table != nil && c.GetSucceeded() > 0 && j.CompanionError == "" {
 		fmt.Fprintf(&b, "  table in %s/*.%s\n", render.Clean(r.Table.GetTo()), r.Table.GetFormat())
