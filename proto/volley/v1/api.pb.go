@@ -1589,7 +1589,9 @@ type ListJobsRequest struct {
 	// JOB_SORT_STOPPED: a job that ends with an attempt stops when that does.
 	AwsStates bool `protobuf:"varint,16,opt,name=aws_states,json=awsStates,proto3" json:"aws_states,omitempty"`
 	// Only jobs that name this limit in JobSpec.limits.
-	Limit         string `protobuf:"bytes,17,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit string `protobuf:"bytes,17,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Only flows.
+	Flows         bool `protobuf:"varint,370,opt,name=flows,proto3" json:"flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1741,6 +1743,13 @@ func (x *ListJobsRequest) GetLimit() string {
 		return x.Limit
 	}
 	return ""
+}
+
+func (x *ListJobsRequest) GetFlows() bool {
+	if x != nil {
+		return x.Flows
+	}
+	return false
 }
 
 type ListJobsResponse struct {
@@ -5914,7 +5923,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\brepeated\x18\x04 \x01(\x01R\brepeated\x12\x1b\n" +
 	"\tlength_ms\x18\x05 \x01(\x03R\blengthMs\x12#\n" +
 	"\rcheckpoint_ms\x18\x06 \x01(\x03R\fcheckpointMs\x12\x19\n" +
-	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\x89\x04\n" +
+	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xa0\x04\n" +
 	"\x0fListJobsRequest\x12+\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -5938,7 +5947,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x10share_identifier\x18\x0f \x01(\tR\x0fshareIdentifier\x12\x1d\n" +
 	"\n" +
 	"aws_states\x18\x10 \x01(\bR\tawsStates\x12\x14\n" +
-	"\x05limit\x18\x11 \x01(\tR\x05limit\"^\n" +
+	"\x05limit\x18\x11 \x01(\tR\x05limit\x12\x15\n" +
+	"\x05flows\x18\xf2\x02 \x01(\bR\x05flows\"^\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.volley.v1.JobR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x95\x01\n" +

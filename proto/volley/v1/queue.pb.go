@@ -392,7 +392,10 @@ func (x *PutQueueResponse) GetQueue() *Queue {
 }
 
 type ListQueuesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Asks for QueueInfo.history of this many milliseconds, and also lists the
+	// queues that have had tasks in that time. 0: no history.
+	HistoryMs     int64 `protobuf:"varint,370,opt,name=history_ms,json=historyMs,proto3" json:"history_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,6 +428,13 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
 	return file_volley_v1_queue_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListQueuesRequest) GetHistoryMs() int64 {
+	if x != nil {
+		return x.HistoryMs
+	}
+	return 0
 }
 
 type ListQueuesResponse struct {
@@ -479,7 +489,10 @@ type QueueInfo struct {
 	Runnable uint64 `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
 	Running  uint64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
 	// It has settings of its own. For `mode`, such queues and "default" exist.
-	Configured    bool `protobuf:"varint,5,opt,name=configured,proto3" json:"configured,omitempty"`
+	Configured bool `protobuf:"varint,5,opt,name=configured,proto3" json:"configured,omitempty"`
+	// Oldest first; the last is of now. The leader keeps a day of it in memory, for
+	// 100 queues, and older parts less finely.
+	History       []*QueueSample `protobuf:"bytes,370,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -549,6 +562,75 @@ func (x *QueueInfo) GetConfigured() bool {
 	return false
 }
 
+func (x *QueueInfo) GetHistory() []*QueueSample {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// QueueSample has the most tasks that were seen since the sample before it.
+type QueueSample struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unix milliseconds.
+	Time          int64  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Runnable      uint64 `protobuf:"varint,2,opt,name=runnable,proto3" json:"runnable,omitempty"`
+	Running       uint64 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueSample) Reset() {
+	*x = QueueSample{}
+	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueSample) ProtoMessage() {}
+
+func (x *QueueSample) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueSample.ProtoReflect.Descriptor instead.
+func (*QueueSample) Descriptor() ([]byte, []int) {
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *QueueSample) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *QueueSample) GetRunnable() uint64 {
+	if x != nil {
+		return x.Runnable
+	}
+	return 0
+}
+
+func (x *QueueSample) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
 type DeleteQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -558,7 +640,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	mi := &file_volley_v1_queue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +652,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	mi := &file_volley_v1_queue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +665,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -601,7 +683,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_volley_v1_queue_proto_msgTypes[8]
+	mi := &file_volley_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -613,7 +695,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[8]
+	mi := &file_volley_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -626,7 +708,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 var File_volley_v1_queue_proto protoreflect.FileDescriptor
@@ -656,10 +738,12 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +
 	"\x04mode\x18\x03 \x01(\x0e2\x12.volley.v1.PutModeR\x04mode\":\n" +
 	"\x10PutQueueResponse\x12&\n" +
-	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"\x13\n" +
-	"\x11ListQueuesRequest\"B\n" +
+	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"3\n" +
+	"\x11ListQueuesRequest\x12\x1e\n" +
+	"\n" +
+	"history_ms\x18\xf2\x02 \x01(\x03R\thistoryMs\"B\n" +
 	"\x12ListQueuesResponse\x12,\n" +
-	"\x06queues\x18\x01 \x03(\v2\x14.volley.v1.QueueInfoR\x06queues\"\x9d\x01\n" +
+	"\x06queues\x18\x01 \x03(\v2\x14.volley.v1.QueueInfoR\x06queues\"\xd0\x01\n" +
 	"\tQueueInfo\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x1a\n" +
@@ -667,7 +751,12 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\arunning\x18\x04 \x01(\x04R\arunning\x12\x1e\n" +
 	"\n" +
 	"configured\x18\x05 \x01(\bR\n" +
-	"configured\"(\n" +
+	"configured\x121\n" +
+	"\ahistory\x18\xf2\x02 \x03(\v2\x16.volley.v1.QueueSampleR\ahistory\"W\n" +
+	"\vQueueSample\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x1a\n" +
+	"\brunnable\x18\x02 \x01(\x04R\brunnable\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\x04R\arunning\"(\n" +
 	"\x12DeleteQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
 	"\x13DeleteQueueResponse*\x99\x01\n" +
@@ -697,7 +786,7 @@ func file_volley_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_volley_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_volley_v1_queue_proto_goTypes = []any{
 	(BlockCause)(0),             // 0: volley.v1.BlockCause
 	(*Queue)(nil),               // 1: volley.v1.Queue
@@ -707,31 +796,33 @@ var file_volley_v1_queue_proto_goTypes = []any{
 	(*ListQueuesRequest)(nil),   // 5: volley.v1.ListQueuesRequest
 	(*ListQueuesResponse)(nil),  // 6: volley.v1.ListQueuesResponse
 	(*QueueInfo)(nil),           // 7: volley.v1.QueueInfo
-	(*DeleteQueueRequest)(nil),  // 8: volley.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil), // 9: volley.v1.DeleteQueueResponse
-	(*Tag)(nil),                 // 10: volley.v1.Tag
-	(PutMode)(0),                // 11: volley.v1.PutMode
+	(*QueueSample)(nil),         // 8: volley.v1.QueueSample
+	(*DeleteQueueRequest)(nil),  // 9: volley.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil), // 10: volley.v1.DeleteQueueResponse
+	(*Tag)(nil),                 // 11: volley.v1.Tag
+	(PutMode)(0),                // 12: volley.v1.PutMode
 }
 var file_volley_v1_queue_proto_depIdxs = []int32{
-	10, // 0: volley.v1.Queue.tags:type_name -> volley.v1.Tag
+	11, // 0: volley.v1.Queue.tags:type_name -> volley.v1.Tag
 	2,  // 1: volley.v1.Queue.blocked_timeouts:type_name -> volley.v1.BlockedTimeout
 	0,  // 2: volley.v1.BlockedTimeout.cause:type_name -> volley.v1.BlockCause
 	1,  // 3: volley.v1.PutQueueRequest.queue:type_name -> volley.v1.Queue
-	11, // 4: volley.v1.PutQueueRequest.mode:type_name -> volley.v1.PutMode
+	12, // 4: volley.v1.PutQueueRequest.mode:type_name -> volley.v1.PutMode
 	1,  // 5: volley.v1.PutQueueResponse.queue:type_name -> volley.v1.Queue
 	7,  // 6: volley.v1.ListQueuesResponse.queues:type_name -> volley.v1.QueueInfo
 	1,  // 7: volley.v1.QueueInfo.queue:type_name -> volley.v1.Queue
-	3,  // 8: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
-	5,  // 9: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
-	8,  // 10: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
-	4,  // 11: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
-	6,  // 12: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
-	9,  // 13: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	8,  // 8: volley.v1.QueueInfo.history:type_name -> volley.v1.QueueSample
+	3,  // 9: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
+	5,  // 10: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
+	9,  // 11: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
+	4,  // 12: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
+	6,  // 13: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
+	10, // 14: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
+	12, // [12:15] is the sub-list for method output_type
+	9,  // [9:12] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_queue_proto_init() }
@@ -747,7 +838,7 @@ func file_volley_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_queue_proto_rawDesc), len(file_volley_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
