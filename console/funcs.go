@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/internal/text/render"
+)
+
+func templateFuncs(l *language) template.FuncMap {
+	return template.FuncMap{
+		"t":        l.T,
+		"state":    l.stateBadge,
+		"ago":      l.relativeTime,
+		"text":     isolateText,
+		"lines":    cleanLines,
+		"meter":    drawMeter,
+		"sections": sections,
+		"clean":    render.Clean,
+		"time":     render.Time,
+		"duration": render.Duration,
+		"enum":     render.Enum,
+		"params":   render.Params,
+		"money":    render.Money,
+		"join":     strings.Join,
+		"list":     func(items ...any) []any { return items },
+		"millis":   func(n any) string { return render.Duration(time.Duration(toFloat(n)) * time.Millisecond) },
+		"count":    func(n any) string { return render.Count(int64(toFloat(n))) },
+		"bytes":    func(n any) string { return render.Bytes(int64(toFloat(n))) },
+		"number":   func(n any) string { return render.Number(toFloat(n)) },
+		"percent":  func(n any) string { return render.Percent(toFloat(n)) },
+	}
+}
+
+// toFloat converts a number of any type. A template turns the panic for anything else into an error.
+func toFloat(n any) float64 { return reflect.ValueOf(n).Convert(reflect.TypeFor[float64]()).Float() }
+
+// formatHTML is fmt.Sprintf for constant markup. It cleans and escapes the arguments that are strings.
+func formatHTML(markup string, args ...any) template.HTML {
+	for i, arg := range args {
+		if s, ok := arg.(string); ok {
+			args[i] = template.HTMLEscapeString(render.Clean(s))
+		}
+	}
+	return template.HTML(fmt.Sprintf(markup, args...)) //nolint:gosec // escaped above
+}
+
+// isolateText shows a user's text on one line, so that its direction does not affect its neighbours.
+func isolateText(s string) template.HTML { return formatHTML("<bdi>%s</bdi>", s) }
+
+// cleanLines replaces the control characters of a text, except line feeds.
+func cleanLines(s string) string {
+	lines := strings.Split(strings.ReplaceAll(s, "\t", "    "), "\n")
+	for i, line := range lines {
+		lines[i] = render.Clean(line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// drawMeter draws parts of a total as one bar. parts are pairs of a colour class and an amount.
+func drawMeter(total any, parts ...any) template.HTML {
+	svg, left := template.HTML(`<svg class="meter" aria-hidden="true">`), 0.0
+	for i := 0; i+1 < len(parts) && toFloat(total) > 0; i += 2 {
+		width := max(0, 100*toFloat(parts[i+1])/toFloat(total))
+		svg += formatHTML(`<rect class="%s" x="%.1f%%" width="%.1f%%" height="100%%"/>`, parts[i], left, width)
+		left += width
+	}
+	return svg + "</svg>"
+}
