@@ -2201,7 +2201,9 @@ func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
 
 type RerunJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// A job; or, with `failed_only`, one failed task of an array of which all
+	// tasks have run to their end.
+	JobId string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Only failed tasks, which includes cancelled ones; otherwise all.
 	// A flow continues with it, and otherwise starts anew, for the same day.
 	FailedOnly bool `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
@@ -3188,7 +3190,9 @@ type ListResultsRequest struct {
 	OnlyRecordErrors bool `protobuf:"varint,6,opt,name=only_record_errors,json=onlyRecordErrors,proto3" json:"only_record_errors,omitempty"`
 	// Lists what has succeeded, each once and in no order, and goes on until all
 	// tasks have ended. Only with `job_id` and `records`.
-	Follow        bool `protobuf:"varint,120,opt,name=follow,proto3" json:"follow,omitempty"`
+	Follow bool `protobuf:"varint,120,opt,name=follow,proto3" json:"follow,omitempty"`
+	// Tasks or records before this one are left out. Not with RESULT_ORDER_METRIC.
+	FirstIndex    uint64 `protobuf:"varint,360,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3270,6 +3274,13 @@ func (x *ListResultsRequest) GetFollow() bool {
 		return x.Follow
 	}
 	return false
+}
+
+func (x *ListResultsRequest) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
 }
 
 type ListResultsResponse struct {
@@ -6045,7 +6056,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xfc\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\x9e\x02\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
@@ -6053,7 +6064,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
 	"\arecords\x18\x05 \x01(\bR\arecords\x12,\n" +
 	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\x12\x16\n" +
-	"\x06follow\x18x \x01(\bR\x06follow\"p\n" +
+	"\x06follow\x18x \x01(\bR\x06follow\x12 \n" +
+	"\vfirst_index\x18\xe8\x02 \x01(\x04R\n" +
+	"firstIndex\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +

@@ -29,9 +29,12 @@ type ListHistoriesRequest struct {
 	MaxValues   uint32 `protobuf:"varint,2,opt,name=max_values,json=maxValues,proto3" json:"max_values,omitempty"`
 	RunningOnly bool   `protobuf:"varint,3,opt,name=running_only,json=runningOnly,proto3" json:"running_only,omitempty"`
 	// The most tasks. 0: all.
-	Limit         uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Limit uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Asks for what this attempt of one task has used, in place of its metrics. The
+	// only response has `usage`.
+	UsageOfAttempt uint32 `protobuf:"varint,360,opt,name=usage_of_attempt,json=usageOfAttempt,proto3" json:"usage_of_attempt,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListHistoriesRequest) Reset() {
@@ -92,13 +95,23 @@ func (x *ListHistoriesRequest) GetLimit() uint64 {
 	return 0
 }
 
+func (x *ListHistoriesRequest) GetUsageOfAttempt() uint32 {
+	if x != nil {
+		return x.UsageOfAttempt
+	}
+	return 0
+}
+
 // ListHistoriesResponse is the history of one task.
 type ListHistoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Without its output and its attempts.
 	Task *Child `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	// The job's metric first, if the task has reported it.
-	Series        []*MetricSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
+	Series []*MetricSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
+	// At most 128, oldest first. The leader samples up to 2,048 running tasks every
+	// few seconds, and remembers at least the last 2,048 attempts, in memory only.
+	Usage         []*UsageSample `protobuf:"bytes,360,rep,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,20 +160,115 @@ func (x *ListHistoriesResponse) GetSeries() []*MetricSeries {
 	return nil
 }
 
+func (x *ListHistoriesResponse) GetUsage() []*UsageSample {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// UsageSample is what an attempt has used since the sample before: means of
+// utilization, and peaks of memory. NaN: not measured.
+type UsageSample struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unix milliseconds.
+	At          int64   `protobuf:"varint,1,opt,name=at,proto3" json:"at,omitempty"`
+	Cpus        float32 `protobuf:"fixed32,2,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	MemoryBytes float32 `protobuf:"fixed32,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// From 0 to 1, the mean of its devices.
+	GpuUtilization float32 `protobuf:"fixed32,4,opt,name=gpu_utilization,json=gpuUtilization,proto3" json:"gpu_utilization,omitempty"`
+	GpuMemoryBytes float32 `protobuf:"fixed32,5,opt,name=gpu_memory_bytes,json=gpuMemoryBytes,proto3" json:"gpu_memory_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *UsageSample) Reset() {
+	*x = UsageSample{}
+	mi := &file_volley_v1_history_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageSample) ProtoMessage() {}
+
+func (x *UsageSample) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_history_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageSample.ProtoReflect.Descriptor instead.
+func (*UsageSample) Descriptor() ([]byte, []int) {
+	return file_volley_v1_history_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *UsageSample) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *UsageSample) GetCpus() float32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *UsageSample) GetMemoryBytes() float32 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *UsageSample) GetGpuUtilization() float32 {
+	if x != nil {
+		return x.GpuUtilization
+	}
+	return 0
+}
+
+func (x *UsageSample) GetGpuMemoryBytes() float32 {
+	if x != nil {
+		return x.GpuMemoryBytes
+	}
+	return 0
+}
+
 var File_volley_v1_history_proto protoreflect.FileDescriptor
 
 const file_volley_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x17volley/v1/history.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\"\x85\x01\n" +
+	"\x17volley/v1/history.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\"\xb0\x01\n" +
 	"\x14ListHistoriesRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
 	"max_values\x18\x02 \x01(\rR\tmaxValues\x12!\n" +
 	"\frunning_only\x18\x03 \x01(\bR\vrunningOnly\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x04R\x05limit\"n\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12)\n" +
+	"\x10usage_of_attempt\x18\xe8\x02 \x01(\rR\x0eusageOfAttempt\"\x9d\x01\n" +
 	"\x15ListHistoriesResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.volley.v1.ChildR\x04task\x12/\n" +
-	"\x06series\x18\x02 \x03(\v2\x17.volley.v1.MetricSeriesR\x06series2k\n" +
+	"\x06series\x18\x02 \x03(\v2\x17.volley.v1.MetricSeriesR\x06series\x12-\n" +
+	"\x05usage\x18\xe8\x02 \x03(\v2\x16.volley.v1.UsageSampleR\x05usage\"\xa7\x01\n" +
+	"\vUsageSample\x12\x0e\n" +
+	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x12\n" +
+	"\x04cpus\x18\x02 \x01(\x02R\x04cpus\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x02R\vmemoryBytes\x12'\n" +
+	"\x0fgpu_utilization\x18\x04 \x01(\x02R\x0egpuUtilization\x12(\n" +
+	"\x10gpu_memory_bytes\x18\x05 \x01(\x02R\x0egpuMemoryBytes2k\n" +
 	"\x0eHistoryService\x12Y\n" +
 	"\rListHistories\x12\x1f.volley.v1.ListHistoriesRequest\x1a .volley.v1.ListHistoriesResponse\"\x03\x90\x02\x010\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
@@ -176,23 +284,25 @@ func file_volley_v1_history_proto_rawDescGZIP() []byte {
 	return file_volley_v1_history_proto_rawDescData
 }
 
-var file_volley_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_volley_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_volley_v1_history_proto_goTypes = []any{
 	(*ListHistoriesRequest)(nil),  // 0: volley.v1.ListHistoriesRequest
 	(*ListHistoriesResponse)(nil), // 1: volley.v1.ListHistoriesResponse
-	(*Child)(nil),                 // 2: volley.v1.Child
-	(*MetricSeries)(nil),          // 3: volley.v1.MetricSeries
+	(*UsageSample)(nil),           // 2: volley.v1.UsageSample
+	(*Child)(nil),                 // 3: volley.v1.Child
+	(*MetricSeries)(nil),          // 4: volley.v1.MetricSeries
 }
 var file_volley_v1_history_proto_depIdxs = []int32{
-	2, // 0: volley.v1.ListHistoriesResponse.task:type_name -> volley.v1.Child
-	3, // 1: volley.v1.ListHistoriesResponse.series:type_name -> volley.v1.MetricSeries
-	0, // 2: volley.v1.HistoryService.ListHistories:input_type -> volley.v1.ListHistoriesRequest
-	1, // 3: volley.v1.HistoryService.ListHistories:output_type -> volley.v1.ListHistoriesResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 0: volley.v1.ListHistoriesResponse.task:type_name -> volley.v1.Child
+	4, // 1: volley.v1.ListHistoriesResponse.series:type_name -> volley.v1.MetricSeries
+	2, // 2: volley.v1.ListHistoriesResponse.usage:type_name -> volley.v1.UsageSample
+	0, // 3: volley.v1.HistoryService.ListHistories:input_type -> volley.v1.ListHistoriesRequest
+	1, // 4: volley.v1.HistoryService.ListHistories:output_type -> volley.v1.ListHistoriesResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_history_proto_init() }
@@ -208,7 +318,7 @@ func file_volley_v1_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_history_proto_rawDesc), len(file_volley_v1_history_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1692,6 +1692,8 @@ type Rerun struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Job        uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	FailedOnly bool                   `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
+	// With failed_only: the index of the only task to run again.
+	Task *uint64 `protobuf:"varint,360,opt,name=task,proto3,oneof" json:"task,omitempty"`
 	// Set for a flow.
 	FlowRun       *FlowRun `protobuf:"bytes,220,opt,name=flow_run,json=flowRun,proto3" json:"flow_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1740,6 +1742,13 @@ func (x *Rerun) GetFailedOnly() bool {
 		return x.FailedOnly
 	}
 	return false
+}
+
+func (x *Rerun) GetTask() uint64 {
+	if x != nil && x.Task != nil {
+		return *x.Task
+	}
+	return 0
 }
 
 func (x *Rerun) GetFlowRun() *FlowRun {
@@ -6433,12 +6442,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tterminate\x18\x04 \x01(\bR\tterminate\x12\x18\n" +
 	"\x04user\x18\x05 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12'\n" +
 	"\fkeep_reasons\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\vkeepReasonsB\b\n" +
-	"\x06_index\"x\n" +
+	"\x06_index\"\xa1\x01\n" +
 	"\x05Rerun\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x1f\n" +
 	"\vfailed_only\x18\x02 \x01(\bR\n" +
-	"failedOnly\x12<\n" +
-	"\bflow_run\x18\xdc\x01 \x01(\v2\x1a.volley.journal.v1.FlowRunB\x04\x80\xd3\x18\bR\aflowRun\"5\n" +
+	"failedOnly\x12\x1e\n" +
+	"\x04task\x18\xe8\x02 \x01(\x04B\x04\x80\xd3\x18\bH\x00R\x04task\x88\x01\x01\x12<\n" +
+	"\bflow_run\x18\xdc\x01 \x01(\v2\x1a.volley.journal.v1.FlowRunB\x04\x80\xd3\x18\bR\aflowRunB\a\n" +
+	"\x05_task\"5\n" +
 	"\vWorkerHello\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\"\x82\x01\n" +
 	"\fWorkerReport\x12\x17\n" +
@@ -7153,6 +7164,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[38].OneofWrappers = []any{
