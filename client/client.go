@@ -1204,7 +1204,12 @@ func (c *Client) UncordonDevice(ctx context.Context, device string) (*volleyv1.D
 
 // Queues lists the queues that have settings or unfinished jobs.
 func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
-	r, err := call(ctx, c, "list queues", c.queues.ListQueues, &volleyv1.ListQueuesRequest{})
+	return c.QueuesWithHistory(ctx, 0)
+}
+
+// QueuesWithHistory is Queues with their numbers of tasks over the past span.
+func (c *Client) QueuesWithHistory(ctx context.Context, span time.Duration) ([]*volleyv1.QueueInfo, error) {
+	r, err := call(ctx, c, "list queues", c.queues.ListQueues, &volleyv1.ListQueuesRequest{HistoryMs: span.Milliseconds()})
 	return r.GetQueues(), err
 }
 

@@ -129,7 +129,7 @@ func checkStates(states []volleyv1.JobState) error {
 }
 
 func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
-	if j.IsPointJob() {
+	if j.IsPointJob() || req.GetFlows() && j.Spec.GetFlow() == nil {
 		return false
 	}
 	if len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), listedState(req, j)) {

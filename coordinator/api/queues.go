@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -23,7 +24,8 @@ import (
 type queueService struct {
 	volleyv1.UnimplementedQueueServiceServer
 
-	engine Engine
+	engine  Engine
+	history *queueHistory
 }
 
 // Bounds of a queue's timeouts. Less than a second would stop any task that is
@@ -161,7 +163,7 @@ func (s *queueService) DeleteQueue(ctx context.Context, req *volleyv1.DeleteQueu
 }
 
 // ListQueues implements QueueService.
-func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesRequest) (*volleyv1.ListQueuesResponse, error) {
+func (s *queueService) ListQueues(ctx context.Context, req *volleyv1.ListQueuesRequest) (*volleyv1.ListQueuesResponse, error) {
 	queues := map[string]*volleyv1.QueueInfo{}
 	of := func(name string) *volleyv1.QueueInfo {
 		if queues[name] == nil {
@@ -173,12 +175,19 @@ func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesReq
 		for _, q := range st.Queues() {
 			queues[q.GetName()] = &volleyv1.QueueInfo{Queue: q, Configured: true}
 		}
-		for name, n := range st.JobIndex().Queues() {
+		counts := st.JobIndex().Queues()
+		s.history.recordSample(time.Now().UnixMilli(), counts)
+		for name, n := range counts {
 			q := of(name)
 			q.Jobs, q.Runnable, q.Running = n.Jobs, n.Runnable, n.Starting+n.Running
 		}
 	}); err != nil {
 		return nil, request.ToStatus(err)
+	}
+	if req.GetHistoryMs() > 0 {
+		for name, samples := range s.history.listSamples(req.GetHistoryMs()) {
+			of(name).History = samples
+		}
 	}
 	out := &volleyv1.ListQueuesResponse{}
 	for _, name := range slices.Sorted(maps.Keys(queues)) {

@@ -210,7 +210,7 @@ func New(c Config) *Server {
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
 		outputs: &outputService{engine: c.Engine, blobs: blobs},
-		queues:  &queueService{engine: c.Engine},
+		queues:  &queueService{engine: c.Engine, history: &queueHistory{engine: c.Engine}},
 		pools:   &poolService{engine: c.Engine, scaler: scaler.New(c.Engine, c.Scaler)},
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
@@ -225,7 +225,7 @@ func New(c Config) *Server {
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
-	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler}
+	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
 		*s.drivers = append(*s.drivers, s.schedules.driver)
