@@ -199,6 +199,17 @@ func (c *Calendar) isKind(kind dayKind, day Day) (bool, error) {
 	}
 }
 
+// Closed reports whether a day is known to be closed, and names its holiday unless it is only a day of the weekend.
+func (c *Calendar) Closed(day Day) (isClosed bool, holiday string) {
+	why, _ := c.whyClosed(day) // empty if unknown
+	if why == weekendReason {
+		return true, ""
+	}
+	return why != "", why
+}
+
+const weekendReason = "weekend"
+
 // whyClosed returns the name of a holiday, "weekend", or "" for a day that is open or not known.
 func (c *Calendar) whyClosed(day Day) (why string, unknown error) {
 	isIn := func(days *Days) bool {
@@ -219,7 +230,7 @@ func (c *Calendar) whyClosed(day Day) (why string, unknown error) {
 	case isIn(&c.holidays):
 		return unnamedHoliday, nil
 	case isIn(&c.weekend):
-		return "weekend", nil
+		return weekendReason, nil
 	}
 	return "", unknown
 }

@@ -64,6 +64,9 @@ func (t *Timetable) Next(after time.Time) (Run, error) {
 	return t.findRun(earliest, first, first+searchYears*366)
 }
 
+// FirstRunOn returns the first run of a business day. The error is ErrEnded if it has none.
+func (t *Timetable) FirstRunOn(day Day) (Run, error) { return t.findRun(t.bounds.first, day, day) }
+
 // RunsOn returns the runs that belong to a business day, in order.
 func (t *Timetable) RunsOn(day Day) ([]Run, error) {
 	var runs []Run
