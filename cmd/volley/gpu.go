@@ -130,7 +130,7 @@ func gpuListing(now time.Time, away map[string]bool) render.Listing[*volleyv1.De
 				return strconv.FormatUint(uint64(s.GetTemperatureC()), 10) + " C"
 			})},
 			{Name: "TASKS", Right: true, Cell: func(d device) string { return strconv.Itoa(len(d.GetTasks())) }},
-			{Name: "IDLE", Right: true, Sparse: true, Cell: deviceIdle},
+			{Name: "IDLE", Right: true, Sparse: true, Cell: render.DeviceIdle},
 			{Name: "UUID", Wide: true, Cell: func(d device) string { return cmp.Or(d.GetUuid(), "-") }},
 			{Name: "XID", Wide: true, Sparse: true, Right: true, Cell: func(d device) string {
 				if d.GetXid() == 0 {
@@ -154,23 +154,6 @@ func gpuListing(now time.Time, away map[string]bool) render.Listing[*volleyv1.De
 			}},
 		},
 	}
-}
-
-// deviceIdle is the shortest idle time among the tasks that hold the GPU.
-func deviceIdle(d *volleyv1.DeviceInfo) string {
-	least := int64(0)
-	for i, t := range d.GetTasks() {
-		if t.GetIdleMs() == 0 {
-			return ""
-		}
-		if i == 0 || t.GetIdleMs() < least {
-			least = t.GetIdleMs()
-		}
-	}
-	if least == 0 {
-		return ""
-	}
-	return render.Duration((time.Duration(least) * time.Millisecond).Truncate(time.Second))
 }
 
 func newGPUCordonCommand(a *app) *cobra.Command {

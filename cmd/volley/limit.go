@@ -129,7 +129,7 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	} else if render.HasConcurrency(l) {
 		words = append(words, fmt.Sprintf("%d held at once", n))
 	}
-	words = append(words, limitModes(l)...)
+	words = append(words, render.LimitModes(l)...)
 	if n := l.GetTarget(); n > 0 {
 		words = append(words, fmt.Sprintf("target %d", n))
 	}
@@ -320,13 +320,13 @@ func limitListing(time.Time) render.Listing[*volleyv1.LimitInfo] {
 		Name: func(l limit) string { return l.GetLimit().GetName() },
 		Columns: []render.Column[limit]{
 			{Name: "LIMIT", Cell: func(l limit) string { return l.GetLimit().GetName() }},
-			{Name: "STATE", Cell: limitState, Paint: func(s render.Style, l limit, text string) string {
-				if limitState(l) != "OPEN" {
+			{Name: "STATE", Cell: render.LimitState, Paint: func(s render.Style, l limit, text string) string {
+				if render.LimitState(l) != "OPEN" {
 					return s.Yellow(text)
 				}
 				return text
 			}},
-			{Name: "MODE", Sparse: true, Cell: func(l limit) string { return strings.Join(limitModes(l.GetLimit()), ",") }},
+			{Name: "MODE", Sparse: true, Cell: func(l limit) string { return strings.Join(render.LimitModes(l.GetLimit()), ",") }},
 			{Name: "RATES", Cell: func(l limit) string {
 				var words []string
 				for _, r := range l.GetLimit().GetRates() {
@@ -351,40 +351,10 @@ func limitListing(time.Time) render.Listing[*volleyv1.LimitInfo] {
 	}
 }
 
-// limitState is PAUSED by an operator, HELD BACK by the server, USED UP, NEARLY USED, or OPEN.
-func limitState(l *volleyv1.LimitInfo) string {
-	switch {
-	case l.GetLimit().GetPaused():
-		return "PAUSED"
-	case l.GetHoldMs() > 0:
-		return "HELD BACK"
-	}
-	for i := range l.GetLimit().GetRates() {
-		if render.UsedUp(l, i) {
-			return "USED UP"
-		}
-	}
-	for i := range l.GetLimit().GetRates() {
-		if nearlyUsed(l, i) {
-			return "NEARLY USED"
-		}
-	}
-	return "OPEN"
-}
-
-// usedFraction is the used part of a rate. ok is false if it is unknown or the limit is per key.
-func usedFraction(l *volleyv1.LimitInfo, rate int) (share float64, ok bool) {
-	rates := l.GetLimit().GetRates()
-	if len(l.GetUsed()) != len(rates) || l.GetLimit().GetKeyed() { // the rates have just changed, or are counted per key
-		return 0, false
-	}
-	return float64(l.GetUsed()[rate]) / float64(max(rates[rate].GetAmount(), 1)), true
-}
-
 func mostUsed(l *volleyv1.LimitInfo) string {
 	most, known := 0.0, false
 	for i := range l.GetLimit().GetRates() {
-		share, ok := usedFraction(l, i)
+		share, ok := render.UsedFraction(l, i)
 		most, known = max(most, share), known || ok
 	}
 	if !known {

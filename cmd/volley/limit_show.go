@@ -71,7 +71,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 	t.Add("limit", l.GetLimit().GetName())
 	for i, r := range l.GetLimit().GetRates() {
 		t.Add(r.GetDimension(), p.rateBar(l, i))
-		if nearlyUsed(l, i) {
+		if render.NearlyUsed(l, i) {
 			t.Paint(1, p.style.Yellow)
 		}
 	}
@@ -139,7 +139,7 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	if l.GetLimit().GetKeyed() {
 		of += " for each key"
 	}
-	share, ok := usedFraction(l, i)
+	share, ok := render.UsedFraction(l, i)
 	if !ok {
 		return of
 	}
@@ -156,7 +156,7 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	switch {
 	case render.UsedUp(l, i):
 		text += "  USED UP"
-	case nearlyUsed(l, i):
+	case render.NearlyUsed(l, i):
 		text += "  NEARLY USED"
 	}
 	return text
@@ -235,28 +235,6 @@ func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 	}
 	_, err := fmt.Fprintf(w, "%d more: -o json lists all\n", len(list)-most)
 	return err
-}
-
-// limitModes lists the modes that are switched on.
-func limitModes(l *volleyv1.Limit) (words []string) {
-	for _, m := range []struct {
-		on   bool
-		name string
-	}{{l.GetShadow(), "shadow"}, {l.GetAdaptive(), "adaptive"}, {l.GetKeyed(), "per key"}, {l.GetCredit(), "credit"}} {
-		if m.on {
-			words = append(words, m.name)
-		}
-	}
-	return words
-}
-
-// nearlyUsed reports whether little is left of a rate with a long window. Short windows refill
-// before anyone could react.
-func nearlyUsed(l *volleyv1.LimitInfo, rate int) bool {
-	const near = 0.8
-	r := l.GetLimit().GetRates()[rate]
-	share, ok := usedFraction(l, rate)
-	return ok && share >= near && render.LongWindow(r)
 }
 
 // paceText is the current fraction of the rates, or empty at full pace.

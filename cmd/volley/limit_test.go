@@ -89,7 +89,7 @@ func TestLimitModes(t *testing.T) {
 		{"slow answers", &volleyv1.LimitInfo{SpacingUs: 250_000, Limit: &volleyv1.Limit{Adaptive: true, Target: 4, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"answers      response times allow a permit every 250ms at most"}},
 		{"keyed", &volleyv1.LimitInfo{Used: []uint64{10}, Keys: 12, Limit: &volleyv1.Limit{Keyed: true, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: hour}}}}, "OPEN", []string{"10 in 1h for each key\n", "keys         12 in use\n"}},
 	} {
-		if got := limitState(tt.info); got != tt.state {
+		if got := render.LimitState(tt.info); got != tt.state {
 			t.Errorf("%s is %s, want %s", tt.name, got, tt.state)
 		}
 		var b strings.Builder

@@ -42,8 +42,8 @@ func receiverListing(now time.Time) render.Listing[*volleyv1.ReceiverStatus] {
 	name := func(r row) string { return r.GetReceiver().GetName() }
 	return render.Listing[row]{Name: name, Columns: []render.Column[row]{
 		{Name: "NAME", Cell: name},
-		{Name: "KIND", Sparse: true, Cell: func(r row) string { return describeChannel(r.GetReceiver().GetChannel()).kind }},
-		{Name: "TO", Wide: true, Cell: func(r row) string { return describeChannel(r.GetReceiver().GetChannel()).destination }},
+		{Name: "KIND", Sparse: true, Cell: func(r row) string { return render.DescribeChannel(r.GetReceiver().GetChannel()).Kind }},
+		{Name: "TO", Wide: true, Cell: func(r row) string { return render.DescribeChannel(r.GetReceiver().GetChannel()).Destination }},
 		{Name: "ON", Cell: func(r row) string { return strings.Join(r.GetReceiver().GetOn(), ",") }},
 		{Name: "SENT", Right: true, Cell: func(r row) string { return render.Count(r.GetSent()) }},
 		{Name: "WAITING", Right: true, Cell: func(r row) string { return render.Count(r.GetWaiting()) }},
@@ -52,24 +52,6 @@ func receiverListing(now time.Time) render.Listing[*volleyv1.ReceiverStatus] {
 		{Name: "NEXT TRY", Sparse: true, Cell: func(r row) string { return describeNextTry(r, now) }},
 		{Name: "ERROR", Sparse: true, Cell: row.GetLastError},
 	}}
-}
-
-type channelText struct{ kind, destination string }
-
-func describeChannel(c *volleyv1.Channel) channelText {
-	switch {
-	case c.GetWebhook() != nil:
-		return channelText{"webhook", c.GetWebhook().GetUrl()}
-	case c.GetSlack() != nil:
-		return channelText{"slack", c.GetSlack().GetUrlFile()}
-	case c.GetMail() != nil:
-		return channelText{"mail", strings.Join(c.GetMail().GetTo(), ", ")}
-	case c.GetSns() != nil:
-		return channelText{"sns", c.GetSns().GetTopicArn()}
-	case c.GetCommand() != nil:
-		return channelText{"command", c.GetCommand().GetRun()}
-	}
-	return channelText{}
 }
 
 func describeNextTry(r *volleyv1.ReceiverStatus, now time.Time) string {

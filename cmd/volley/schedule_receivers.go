@@ -40,7 +40,7 @@ func warnOfMissingReceivers(ctx context.Context, a *app, s *session, schedule *v
 func warnOfSchedulesNaming(ctx context.Context, a *app, s *session, receiver string) {
 	list, _ := s.Schedules(ctx)
 	for _, listed := range list {
-		name := fullScheduleName(listed)
+		name := render.FullScheduleName(listed)
 		whole, _ := s.Schedule(ctx, name) // the list has no jobs
 		if slices.Contains(receiversOfSchedule(whole), receiver) {
 			fmt.Fprintf(a.err, "warning: schedule %s still names %s: those messages will be lost\n", render.Clean(strings.TrimPrefix(name, "/")), receiver)

@@ -38,17 +38,17 @@ func newScheduleLsCommand(a *app) *cobra.Command {
 func scheduleListing(now time.Time) render.Listing[*volleyv1.ScheduleStatus] {
 	type row = *volleyv1.ScheduleStatus
 	return render.Listing[row]{
-		Name: fullScheduleName,
+		Name: render.FullScheduleName,
 		Columns: []render.Column[row]{
 			{Name: "SCHEDULE", Cell: func(s row) string { return s.GetSchedule().GetName() }},
 			{Name: "USER", Varied: true, Cell: func(s row) string { return cmp.Or(s.GetUser(), "-") }},
-			{Name: "STATE", Cell: scheduleState},
+			{Name: "STATE", Cell: render.ScheduleState},
 			{Name: "NEXT", Cell: func(s row) string { return scheduleTime(s, s.GetNextTime()) }},
-			{Name: "LAST", Cell: func(s row) string { return render.Ago(lastScheduleRun(s).GetTime(), now) }},
-			{Name: "JOB", Sparse: true, Cell: func(s row) string { return numberUnlessZero(lastScheduleRun(s).GetJob()) }},
-			{Name: "OUTCOME", Sparse: true, Cell: func(s row) string { return scheduleRunOutcome(lastScheduleRun(s)) }},
+			{Name: "LAST", Cell: func(s row) string { return render.Ago(render.LastScheduleRun(s).GetTime(), now) }},
+			{Name: "JOB", Sparse: true, Cell: func(s row) string { return numberUnlessZero(render.LastScheduleRun(s).GetJob()) }},
+			{Name: "OUTCOME", Sparse: true, Cell: func(s row) string { return scheduleRunOutcome(render.LastScheduleRun(s)) }},
 			{Name: "QUEUED", Sparse: true, Right: true, Cell: func(s row) string { return numberUnlessZero(uint64(s.GetQueuedCount())) }},
-			{Name: "REASON", Sparse: true, Cell: func(s row) string { return cmp.Or(s.GetTimetableError(), lastScheduleRun(s).GetReason()) }},
+			{Name: "REASON", Sparse: true, Cell: func(s row) string { return cmp.Or(s.GetTimetableError(), render.LastScheduleRun(s).GetReason()) }},
 		},
 	}
 }
@@ -102,7 +102,7 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 			f.add("within", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
 		}
 		f.add("created", "%s by %s", render.Time(s.GetCreatedAt()), render.Clean(cmp.Or(s.GetUser(), s.GetSubmitter().GetUser(), "an operator")))
-		fmt.Fprintf(a.out, "%s  %s\n%s", a.outStyle().Bold(schedule.GetName()), scheduleState(s), f)
+		fmt.Fprintf(a.out, "%s  %s\n%s", a.outStyle().Bold(schedule.GetName()), render.ScheduleState(s), f)
 		if len(s.GetHistory()) == 0 {
 			return nil
 		}
@@ -177,25 +177,6 @@ func scheduleTime(s *volleyv1.ScheduleStatus, ms int64) string {
 	return at.Format("Mon 2006-01-02 15:04:05 MST")
 }
 
-func scheduleState(s *volleyv1.ScheduleStatus) string {
-	switch {
-	case s.GetSchedule().GetPaused():
-		return "PAUSED"
-	case s.GetTimetableError() != "", lastScheduleRun(s).GetOutcome() == volleyv1.RunOutcome_RUN_OUTCOME_REFUSED:
-		return "FAILING"
-	case s.GetNextTime() == 0:
-		return "ENDED"
-	}
-	return "ACTIVE"
-}
-
-func lastScheduleRun(s *volleyv1.ScheduleStatus) *volleyv1.ScheduleRun {
-	if len(s.GetHistory()) == 0 {
-		return nil
-	}
-	return s.History[len(s.History)-1]
-}
-
 func scheduleRunOutcome(r *volleyv1.ScheduleRun) string {
 	switch {
 	case r == nil:
@@ -222,17 +203,13 @@ func numberUnlessZero(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-func fullScheduleName(s *volleyv1.ScheduleStatus) string {
-	return s.GetUser() + "/" + s.GetSchedule().GetName()
-}
-
 // offerSchedules offers names, and USER/NAME once a slash is typed.
 func offerSchedules(ctx context.Context, s *session, args []string, prefix string) (names []cobra.Completion, _ error) {
 	list, err := s.Schedules(ctx)
 	for _, one := range list {
 		name := one.GetSchedule().GetName()
 		if strings.Contains(prefix, "/") {
-			name = fullScheduleName(one)
+			name = render.FullScheduleName(one)
 		}
 		if strings.HasPrefix(name, prefix) && !slices.Contains(args, name) {
 			names = append(names, name)
