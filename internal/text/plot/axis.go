@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 )
 
 const (
@@ -81,6 +82,33 @@ func numberAxis(name string, values []float64) axis {
 				a.ticks = append(a.ticks, numberTick(v))
 			}
 		}
+	}
+	return a
+}
+
+// outlierFreeAxis leaves out values that are far beyond most, so that a diverged trial does not flatten the others.
+func outlierFreeAxis(name string, values []float64) axis {
+	sorted := slices.SortedFunc(slices.Values(values), func(a, b float64) int { return cmp.Compare(math.Abs(a), math.Abs(b)) })
+	limit := 1000 * math.Abs(sorted[len(sorted)*3/4])
+	return numberAxis(name, slices.DeleteFunc(sorted, func(v float64) bool { return limit > 0 && math.Abs(v) > limit }))
+}
+
+// timeAxis takes Unix milliseconds, and has at most four ticks at round local times.
+func timeAxis(times []float64) axis {
+	const minute, hour, day = 60e3, 3600e3, 86400e3
+	a := axis{low: slices.Min(times), high: slices.Max(times)}
+	least := (a.high - a.low) / 4
+	steps := []float64{1e3, 2e3, 5e3, 15e3, 30e3, minute, 2 * minute, 5 * minute, 15 * minute, 30 * minute, hour, 3 * hour, 6 * hour, 12 * hour, day * (1 + math.Floor(least/day))}
+	step, layout := steps[slices.IndexFunc(steps, func(s float64) bool { return s > least })], "15:04"
+	if step < minute {
+		layout = time.TimeOnly
+	} else if step >= day {
+		layout = "01-02"
+	}
+	_, zone := time.UnixMilli(int64(a.high)).Zone()
+	offset := float64(zone) * 1e3
+	for at := min(math.Ceil((a.low+offset)/step)*step-offset, a.high); at <= a.high; at += step {
+		a.ticks = append(a.ticks, tick{at, time.UnixMilli(int64(at)).Format(layout)})
 	}
 	return a
 }

@@ -5,5 +5,9 @@
 // not make all others look alike.
 //
 // The picture has no script, style sheet or font of its own, so that papers and converters take it as it is.
+//
+// [InlineSweep], [InlineSteps] and [InlineTime] draw single charts for a web page instead. Those fill any box without
+// scaling their text, have their labels outside of it, and take all colours from the page's CSS classes.
+//
 // All names and values are escaped.
 package plot

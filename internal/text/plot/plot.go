@@ -23,12 +23,14 @@ type Sweep struct {
 type Trial struct {
 	// Params has a value for each of Sweep.Params; empty: it has none.
 	Params []string
-	// Value is that of the metric, and Spread its standard deviation in a group. Both are finite.
+	// Value is that of the metric, and Spread its standard deviation in a group. For Write both must be finite.
 	Value, Spread float64
 	// Unfinished: it runs, has ended early, or is a group that lacks values.
 	Unfinished bool
-	// Curve is the metric by step, as far as it is finite.
+	// Curve is the metric by step. For Write it must be finite.
 	Curve []Point
+	// Link is where a click leads, in a web page.
+	Link string
 }
 
 // Point is a point of a curve or of the picture.
@@ -112,13 +114,13 @@ func (p *picture) nextRow(n int) (frames []frame) {
 	return frames
 }
 
-func (p *picture) describeTrial(t Trial) string {
-	text := p.sweep.Metric + " " + render.Number(t.Value)
+func (s Sweep) describeTrial(t Trial) string {
+	text := s.Metric + " " + render.Number(t.Value)
 	if t.Spread > 0 {
 		text += fmt.Sprintf(" ± %.2g", t.Spread)
 	}
 	words := []string{text}
-	for i, name := range p.sweep.Params {
+	for i, name := range s.Params {
 		if t.Params[i] != "" {
 			words = append(words, name+"="+t.Params[i])
 		}
@@ -129,7 +131,7 @@ func (p *picture) describeTrial(t Trial) string {
 func (p *picture) drawHeading() {
 	const left, steps, stepWidth = pageWidth - rightGap - 135, 20, 5
 	p.drawText(leftGap, 36, "start", `font-size="18" font-weight="bold"`, render.Truncate(p.sweep.Title, 70))
-	p.drawText(leftGap, 58, "start", "", "best: "+p.describeTrial(p.sweep.Trials[0]))
+	p.drawText(leftGap, 58, "start", "", "best: "+p.sweep.describeTrial(p.sweep.Trials[0]))
 	p.drawText(left-6, 36, "end", "", "best")
 	for i := range steps {
 		x := float64(left + i*stepWidth)
@@ -149,7 +151,7 @@ func (p *picture) drawTrials(draw func(i int, t Trial, color string, width float
 		if i == 0 {
 			width = 3
 		}
-		fmt.Fprintf(p, `<g stroke-opacity="0.8" fill-opacity="0.8"><title>%s</title>`, escapeXML(p.describeTrial(t)))
+		fmt.Fprintf(p, `<g stroke-opacity="0.8" fill-opacity="0.8"><title>%s</title>`, escapeXML(p.sweep.describeTrial(t)))
 		draw(i, t, rankColor(float64(i)/float64(max(len(p.sweep.Trials)-1, 1))), width)
 		p.WriteString("</g>\n")
 	}
