@@ -1,4 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package console serves Volley's web pages.
+// Package console serves Volley's web pages. It reads and changes a cluster through package client alone, with the
+// rights of that client.
+//
+// [New] returns the console of one user, for a listener on loopback. [NewWall] returns one page of names, states and
+// numbers, which needs no sign-in. Both are safe for concurrent use, and do no work while no browser asks.
+//
+// # Protection
+//
+// A link from [Server.NewLink] works once, within a minute, and sets a cookie. Browsers send cookies to every port
+// of a host, and on a shared machine those belong to other people. So all pages lie under a random path, which is the
+// path of the cookie. Requests for a foreign host name, and POSTs from a foreign origin, are refused. GET changes nothing.
+//
+// # Live updates
+//
+// A visible tab fetches its page every two seconds and patches what has changed. Unlike a stream, that holds none of
+// a browser's six connections. Tabs share these pages, which are read less often as they get more expensive.
+//
+// # Adding a page
+//
+// A page is a function in routes.go and a file in templates. Links are relative to the console's root. Users' text
+// goes through the template functions text, clean or lines. English text goes through t, and is a key of a file in ja.
+// The content security policy forbids inline styles and scripts.
 package console

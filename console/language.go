@@ -10,7 +10,9 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
+	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -30,25 +32,42 @@ type language struct {
 	templates *template.Template
 }
 
-func loadLanguage(code string) (*language, error) {
-	l := &language{Lang: code}
-	names, err := fs.Glob(files, code+"/*.json")
-	if err != nil {
-		return nil, err
+var (
+	english  = sync.OnceValue(func() *language { return loadLanguage("en") })
+	japanese = sync.OnceValue(func() *language { return loadLanguage("ja") })
+)
+
+// chooseLanguage follows the page's switch, or else the browser, which lists languages in order of preference.
+func chooseLanguage(r *http.Request) *language {
+	for entry := range strings.SplitSeq(readCookie(r, languageCookie)+","+r.Header.Get("Accept-Language"), ",") {
+		tag, _, _ := strings.Cut(entry, ";")
+		switch code, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(tag)), "-"); code {
+		case "en":
+			return english()
+		case "ja":
+			return japanese()
+		}
 	}
+	return english()
+}
+
+// loadLanguage panics if an embedded file is malformed.
+func loadLanguage(code string) *language {
+	l := &language{Lang: code}
+	names, _ := fs.Glob(files, code+"/*.json") // the pattern is valid
 	for _, name := range names {
 		content, _ := files.ReadFile(name) // it was just listed
 		if err := json.Unmarshal(content, &l.catalog); err != nil {
-			return nil, fmt.Errorf("read %s: %w", name, err)
+			panic(fmt.Errorf("read %s: %w", name, err))
 		}
 	}
-	l.templates, err = template.New("").Funcs(templateFuncs(l)).ParseFS(files, "templates/*.html")
-	return l, err
+	l.templates = template.Must(template.New("").Funcs(templateFuncs(l)).ParseFS(files, "templates/*.html"))
+	return l
 }
 
 // T translates an English text, which is a format of package fmt if there are arguments.
-func (l *language) T(english string, args ...any) string {
-	translated := cmp.Or(l.catalog[english], english)
+func (l *language) T(text string, args ...any) string {
+	translated := cmp.Or(l.catalog[text], text)
 	if len(args) == 0 {
 		return translated
 	}

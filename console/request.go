@@ -34,7 +34,10 @@ type fileFunc func(w http.ResponseWriter, r *request) error
 type request struct {
 	*http.Request
 	*language
-	client *client.Client
+	client  *client.Client
+	session Session
+	// Root is the path that all pages lie under, with a final slash.
+	Root string
 	// User and Role are those of the client's credential.
 	User, Role string
 }
@@ -66,4 +69,9 @@ func (r *request) invalid(format string, args ...any) error {
 // notFound returns the translated error for something that does not exist.
 func (r *request) notFound(format string, args ...any) error {
 	return &client.Error{Kind: client.NotFound, Msg: r.T(format, args...)}
+}
+
+// redirect sends the browser to an address of the console, as in "jobs/17".
+func redirect(w http.ResponseWriter, r *request, to string) {
+	http.Redirect(w, r.Request, r.Root+to, http.StatusSeeOther)
 }

@@ -11,18 +11,20 @@ func (s *Server) addRoutes() {
 	// The cluster.
 }
 
-// sections returns the addresses of the navigation, and their English names.
-func sections() []struct{ Path, Name string } {
-	return []struct{ Path, Name string }{
-		{"", "Overview"},
-		{"jobs", "Jobs"},
-		{"flows", "Flows"},
-		{"schedules", "Schedules"},
-		{"nodes", "Nodes and GPUs"},
-		{"pools", "Pools"},
-		{"queues", "Queues"},
-		{"users", "Users"},
-		{"limits", "Limits"},
-		{"notifications", "Notifications"},
+// A navSection is an entry of the navigation. Name is English, and Icon an SVG path of 16 by 16.
+type navSection struct{ Path, Name, Icon string }
+
+func sections() []navSection {
+	return []navSection{
+		{"", "Overview", "M2 2h5v6H2zM2 11h5v3H2zM10 2h4v3h-4zM10 8h4v6h-4z"},
+		{"jobs", "Jobs", "M2 4h1m3 0h8M2 8h1m3 0h8M2 12h1m3 0h8"},
+		{"flows", "Flows", "M2 2h4v4H2zM10 10h4v4h-4zM4 6v4q0 2 2 2h4"},
+		{"schedules", "Schedules", "M2 3.5h12V14H2zM2 7h12M5 2v2m6-2v2"},
+		{"nodes", "Nodes and GPUs", "M4 4h8v8H4zM6 2v2m4-2v2M6 12v2m4-2v2M2 6h2m-2 4h2m8-4h2m-2 4h2"},
+		{"pools", "Pools", "M4 13a3 3 0 0 1 0-6 4 4 0 0 1 8 0 3 3 0 0 1 0 6z"},
+		{"queues", "Queues", "M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3"},
+		{"users", "Users", "M8 2a3 3 0 0 0 0 6 3 3 0 0 0 0-6M2 14c1-5 11-5 12 0"},
+		{"limits", "Limits", "M3 13a6.3 6.3 0 1 1 10 0M8 10l3-3"},
+		{"notifications", "Notifications", "M2 11h12l-2-2V6a4 4 0 0 0-8 0v3zM7 14h2"},
 	}
 }
