@@ -305,6 +305,11 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 		}
 		return &session{Client: c}, nil
 	}
+	return a.openEmbedded(ctx, n)
+}
+
+// openEmbedded owns the state directory, or joins its owner.
+func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, error) {
 	dir, err := a.stateDir(n.create)
 	var temporary string
 	if n.allowTemp && client.Kind(err) == client.Unreachable {

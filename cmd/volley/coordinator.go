@@ -32,6 +32,8 @@ type coordinatorOptions struct {
 	listen string
 	store  string
 	http   httpOptions
+	// wall is the address of the wall screen, or consoleOff.
+	wall string
 	// advertise applies in a cluster only.
 	advertise       string
 	lease           time.Duration
@@ -63,6 +65,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	f.StringVar(&o.listen, "listen", defaultListen, "`address` of the API, which must be loopback outside a cluster; port 0 picks a free one")
 	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX of the workers, the same for all coordinators: outputs and what workers with --store coordinator upload are kept there, and logs are read there when no worker is left (default: $VOLLEY_STORE; else these are below --data)")
 	o.http.register(f)
+	f.StringVar(&o.wall, "console", consoleOff, "`address` of a page for a screen on the wall, with names, states and numbers and without a login, as in :7490, or off")
 	f.StringVar(&o.advertise, "advertise", "", "`address` at which the cluster reaches this coordinator (default: that of --listen)")
 	durationFlag(f, &o.lease, "worker-lease", coordinator.DefaultWorkerLease, "how long a worker may be silent before it counts as lost")
 	durationFlag(f, &o.reconnect, "worker-reconnect", coordinator.DefaultReconnectGrace, "how long a worker has to reconnect after its connection ends")
@@ -91,6 +94,9 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	if err := o.keep.check(); err != nil {
 		return err
 	}
+	if _, _, err := net.SplitHostPort(o.wall); o.wall != consoleOff && err != nil {
+		return usagef("--console %q: want HOST:PORT, :PORT or off", o.wall)
+	}
 	log := a.serverLogger()
 	stored := storedLogs(a.getenv, o.store)
 	c := coordinator.Config{
@@ -106,7 +112,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 			err = o.addGossip(ctx, &c)
 		}
 		if err == nil {
-			err = serveCluster(ctx, c)
+			err = serveCluster(ctx, c, o.wall)
 		}
 		return err
 	}
@@ -137,11 +143,11 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	if err := credential.Save(s.Addr(), token); err != nil {
 		return err
 	}
-	return serveUntilSignal(ctx, s, c)
+	return serveUntilSignal(ctx, s, c, o.wall)
 }
 
 // serveCluster runs a coordinator that is a member of a cluster.
-func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
+func serveCluster(ctx context.Context, c coordinator.Config, wall string) (err error) {
 	if c.Audit, err = openAudit(c.DataDir); err != nil {
 		return inUseError(c.Listen, err)
 	}
@@ -152,10 +158,18 @@ func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	go renewCertificateLoop(ctx, c.CA, filepath.Join(c.DataDir, identityDir), c.Logger)
-	return inUseError(c.Listen, serveUntilSignal(ctx, s, c))
+	return inUseError(c.Listen, serveUntilSignal(ctx, s, c, wall))
 }
 
-func serveUntilSignal(ctx context.Context, s *coordinator.Server, c coordinator.Config) error {
+func serveUntilSignal(ctx context.Context, s *coordinator.Server, c coordinator.Config, wall string) error {
+	if wall != consoleOff {
+		url, stop, err := startWall(ctx, wall, client.New(s.Conn()))
+		if err != nil {
+			return err
+		}
+		defer stop()
+		c.Logger.Info("serving the wall screen", "url", url)
+	}
 	// Scripts wait for this line, so its text stays.
 	c.Logger.Info("coordinator serves", "address", s.Addr(), "data", c.DataDir, "version", version())
 	notifyServiceManager(c.Logger, systemd.Ready)

@@ -5,18 +5,20 @@ package main
 import (
 	"context"
 	"errors"
+	"net"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/console"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func newDevCommand(a *app) *cobra.Command {
-	var listen, fake, keep string
+	var listen, consoleAddr, fake, keep string
 	var jobs int
 	var ended keepOptions
 	var http httpOptions
@@ -28,11 +30,12 @@ the state in .volley. Commands in this directory and below find it automatically
 others need its address. Schedules fire while it runs.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runDev(cmd.Context(), a, listen, jobs, fake, keep, ended, http)
+			return runDev(cmd.Context(), a, listen, consoleAddr, jobs, fake, keep, ended, http)
 		},
 	}
 	c.Flags().StringVar(&listen, "listen", defaultListen, "loopback `address` of the API; port 0 picks a free one")
 	c.Flags().IntVarP(&jobs, "jobs", "j", 0, "CPUs of the worker, which is how many one-CPU tasks run at once (default: all)")
+	c.Flags().StringVar(&consoleAddr, "console", anyLoopbackPort, "loopback `address` of the web console, or off")
 	ended.register(c.Flags())
 	http.register(c.Flags())
 	c.Flags().StringVar(&fake, "fake-gpus", "", fakeGPUsHelp)
@@ -40,7 +43,7 @@ others need its address. Schedules fire while it runs.`,
 	return c
 }
 
-func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep string, ended keepOptions, http httpOptions) (err error) {
+func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, fake, keep string, ended keepOptions, http httpOptions) (err error) {
 	if err := http.check(); err != nil {
 		return err
 	}
@@ -52,6 +55,13 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	}
 	if listen, err = checkLoopback(listen); err != nil {
 		return err
+	}
+	var pages net.Listener
+	if consoleAddr != consoleOff {
+		if pages, err = listenOnLoopback(ctx, "--console", consoleAddr); err != nil {
+			return err
+		}
+		defer pages.Close()
 	}
 	kept, err := parseMaxOutput(keep)
 	if err != nil {
@@ -109,6 +119,11 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	a.printf("  elsewhere        VOLLEY_ADDR=%s volley submit FILE\n", in.ListenAddr())
 	if url := in.HTTPURL(); url != "" {
 		a.printf("  AWS Batch        eval \"$(volley aws env)\" points clients at %s\n", url)
+	}
+	if pages != nil {
+		link, stop := startConsole(a, pages, console.Options{Connect: console.Connect(in.Client()), Name: filepath.Base(filepath.Dir(in.Dir()))})
+		defer stop()
+		a.printf("  console          %s\n", link)
 	}
 	a.printf("Ctrl-C stops it; unfinished jobs continue at the next start\n")
 	select {

@@ -4,7 +4,7 @@
 "use strict";
 
 const updateIntervalMs = 2000;
-const updateTimeoutMs = 35000;
+const updateTimeoutMs = 10000;
 const root = document.documentElement;
 const find = (selector) => document.querySelector(selector);
 const findAll = (selector) => [...document.querySelectorAll(selector)];

@@ -375,6 +375,10 @@ var layers = []layer{
 		reason: "it starts the binary, and fetches thousands of checkpoints in the end: a process for each would take hours",
 	},
 	{
+		folder: "console", allow: []string{"proto", "sharding", "internal/...", "client"}, tests: []string{"coordinator", "worker/..."},
+		reason: "the pages use the public API, with their user's rights",
+	},
+	{
 		folder: "embedded",
 		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/saver", "worker/executor", "worker/imagestore"},
 		reason: "coordinator and worker in one process are wired from their tops, as in two",
@@ -404,14 +408,14 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd", allow: []string{
-			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query",
+			"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "cmd/internal/query",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},
 	{
-		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
+		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
 		reason: "benchmarks may measure anything",
 	},
 	{
