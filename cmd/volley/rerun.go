@@ -22,17 +22,18 @@ func newRerunCommand(a *app) *cobra.Command {
 	var all, failed bool
 	var steps client.StepChoice
 	c := &cobra.Command{
-		Use:   "rerun JOB",
+		Use:   "rerun JOB[:INDEX]",
 		Short: "Run tasks of an ended job again",
 		Long: `Run the failed tasks of an ended job again, or all tasks with --all. Each gets its
 full number of attempts. Records of a map that were skipped are tried again by
 running the job file again. The job keeps its files and the digest of its image.
+JOB:INDEX runs one failed task again, unless tasks of the job were cancelled.
 
 A flow continues with the steps that fail it and those that follow them, unless
 --from, --only or --skip choose otherwise.`,
 		Example:           "  volley rerun 3 && volley wait 3",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeJob(a, 1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case all && failed && cmd.Flags().Changed("failed"):
@@ -51,18 +52,18 @@ A flow continues with the steps that fail it and those that follow them, unless
 
 func runRerun(ctx context.Context, a *app, name string, all bool, steps client.StepChoice) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, a.err, "rerun", []string{name})
+		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
 		}
-		n, err := s.RerunSteps(ctx, ids[0], !all, steps)
+		n, err := s.RerunSteps(ctx, ref.String(), !all, steps)
 		if err != nil {
 			return err
 		}
 		var job *volleyv1.Job // nil: the details that it would add are not printed
 		var img *volleyv1.Image
 		skips := false
-		if d, err := s.Job(ctx, client.Ref{ID: ids[0]}); err == nil {
+		if d, err := s.Job(ctx, client.Ref{ID: ref.ID}); err == nil {
 			job, skips = d.Job, d.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
 			img = d.Spec.GetContainer().GetImage()
 		}
@@ -74,7 +75,7 @@ func runRerun(ctx context.Context, a *app, name string, all bool, steps client.S
 			if all {
 				text = "job %s: nothing to run again\n"
 			}
-			fmt.Fprintf(a.out, text, ids[0])
+			fmt.Fprintf(a.out, text, ref.ID)
 			return nil
 		}
 		noun := "task"
@@ -89,10 +90,10 @@ func runRerun(ctx context.Context, a *app, name string, all bool, steps client.S
 		} else if n == 0 {
 			queued = "its table of results is"
 		}
-		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], queued)
+		fmt.Fprintf(a.out, "job %s: %s queued again\n", ref.ID, queued)
 		warnOfMovedTag(ctx, a.err, s, job, img)
 		if s.embedded != nil && !s.embedded.HasWorker() {
-			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
+			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ref.ID)
 		}
 		return nil
 	})

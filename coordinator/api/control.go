@@ -64,11 +64,14 @@ func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequ
 	}
 	var refused error
 	var flow *flows.View
-	if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, req.GetJobId(), func(st *state.State, j *state.Job) {
-		op.Job, refused = j.ID, who.CheckMayRerun(st, j)
-		if j.IsFlow() {
+	if err := request.ViewJobFor(ctx, c.engine, request.ChangeJob, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+		op.Job, op.Task, refused = j.ID, task, who.CheckMayRerun(st, j)
+		switch {
+		case task != nil && (!req.GetFailedOnly() || j.IsFlow() || j.MultiNode() != nil):
+			refused = request.Invalid("job_id %q names one %s, and only a failed task of an array runs again alone: name the job, %d", request.Clip(req.GetJobId()), request.TaskNoun(j), j.ID)
+		case j.IsFlow():
 			flow = flows.NewView(st, j)
-		} else if len(req.GetFrom())+len(req.GetOnly())+len(req.GetSkip()) > 0 {
+		case len(req.GetFrom())+len(req.GetOnly())+len(req.GetSkip()) > 0:
 			refused = request.Invalid("--from, --only and --skip choose steps, and job %d is not a flow", j.ID)
 		}
 	}); err != nil {

@@ -511,6 +511,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	if j.IsCompanion() {
 		return Result{}, fmt.Errorf("%w: job %d is a %s: run that job again", ErrConflict, j.ID, j.Name())
 	}
+	if op.Task != nil {
+		return lc.rerunTask(j, op.GetTask())
+	}
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
 	}
@@ -530,9 +533,6 @@ func (lc *jobLifecycle) checkRestart(j *Job, failedOnly bool) error {
 
 // restart does a rerun that is allowed, and counts its tasks.
 func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
-	if !j.IsPointJob() {
-		lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return id == j.ID })
-	}
 	before := lc.step.events.beginComparison(j)
 	if j.multiNode != nil {
 		count = j.Size
@@ -544,6 +544,37 @@ func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
 			j.records = j.records.forRerun(j.Spec)
 		}
 	}
+	lc.reopen(j)
+	lc.step.events.recordDifferences(j, before)
+	return count
+}
+
+// rerunTask runs one failed task of an ended array again.
+func (lc *jobLifecycle) rerunTask(j *Job, i uint64) (Result, error) {
+	// A job that runs again forgets what was cancelled, and why.
+	if j.multiNode != nil || j.cancel || j.otherReasons != nil || !j.cancelled.Empty() || !j.depFailed.Empty() || tooManyFailures(j) != "" {
+		return Result{}, fmt.Errorf("%w: job %d or some of its tasks were ended early, so its failed tasks run again together: use `volley rerun %[2]d`", ErrConflict, j.ID)
+	}
+	if _, r := j.recordOf(i); r.phase() != phaseFailed {
+		return Result{}, fmt.Errorf("%w: task %d:%d has not failed", ErrConflict, j.ID, i)
+	}
+	if err := lc.checkRestart(j, true); err != nil {
+		return Result{}, err
+	}
+	j = lc.jobs.writable(j.ID)
+	before := lc.step.events.beginComparison(j)
+	renewAttempts(j, i)
+	j.failed--
+	lc.reopen(j)
+	lc.step.events.recordDifferences(j, before)
+	return Result{Count: 1}, nil
+}
+
+// reopen makes an ended job live, after some of its tasks were made to wait again.
+func (lc *jobLifecycle) reopen(j *Job) {
+	if !j.IsPointJob() {
+		lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return id == j.ID })
+	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons = 0, nil
 	companions := j.companions
@@ -553,8 +584,6 @@ func (lc *jobLifecycle) restart(j *Job, failedOnly bool) (count uint64) {
 	lc.checkJobDependencies(j)
 	lc.releaseReady(j)
 	lc.jobChanged(j)
-	lc.step.events.recordDifferences(j, before)
-	return count
 }
 
 // rerunTasks makes tasks that have ended wait again, and counts them.
@@ -588,14 +617,7 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 				}
 				continue
 			}
-			r.setPhase(phaseWaiting)
-			c.dropEarlyStop(k)
-			r.setLost(0)
-			j.dropRequiredCheckpoint(i)
-			if c.uncharged == nil {
-				c.uncharged = make(map[uint16]uint16)
-			}
-			c.uncharged[k] = r.attempt
+			renewAttempts(j, i)
 		}
 	}
 	if failedOnly {
@@ -604,6 +626,19 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 		j.failed, j.succeeded, j.stoppedEarly, j.best = 0, 0, 0, Best{}
 	}
 	return count
+}
+
+// renewAttempts lets a task wait again, with all of its retries.
+func renewAttempts(j *Job, i uint64) {
+	c, k, r := j.writableRecord(i)
+	r.setPhase(phaseWaiting)
+	c.dropEarlyStop(k)
+	r.setLost(0)
+	j.dropRequiredCheckpoint(i)
+	if c.uncharged == nil {
+		c.uncharged = make(map[uint16]uint16)
+	}
+	c.uncharged[k] = r.attempt
 }
 
 // purge forgets jobs that have ended and that no other job waits for.

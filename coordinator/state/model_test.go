@@ -324,6 +324,18 @@ func TestAgainstModel(t *testing.T) {
 					}
 				}
 			},
+			"rerun task": func(t *rapid.T) {
+				id, j := job(t)
+				i := rapid.IntRange(0, len(j.kids)-1).Draw(t, "task")
+				if _, _, err := apply(&journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: id, FailedOnly: true, Task: new(uint64(i))}}}); err != nil {
+					return
+				}
+				c := &j.kids[i]
+				if !m.terminal(j) || c.ok {
+					t.Fatalf("task %d:%d runs again: %+v", id, i, c)
+				}
+				*c = modelTask{attempts: c.attempts, floor: c.floor, saved: c.saved, savedBy: c.savedBy}
+			},
 			"rerun": func(t *rapid.T) {
 				id, j := job(t)
 				failed := rapid.Bool().Draw(t, "failed")
