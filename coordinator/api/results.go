@@ -85,7 +85,10 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return request.Invalid("follow goes only with job_id and records")
 	case req.GetFollow() && sharding.TasksAreRanks(r.points.Spec):
 		return request.Invalid("follow is not for multi-node jobs, whose ranks end together")
+	case req.GetFirstIndex() > 0 && req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC:
+		return request.Invalid("first_index does not go with the order by metric")
 	case !req.GetRecords():
+		r.next = req.GetFirstIndex()
 	case points.DataOf(r.points.Spec) == nil:
 		return request.Invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
 	case r.dataErr != nil:

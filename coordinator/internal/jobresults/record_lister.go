@@ -129,8 +129,20 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 	if l.wantsState(succeeded) && !l.req.GetOnlyRecordErrors() {
 		wanted.Union(l.states.Done)
 	}
+	if !byMetric {
+		l.narrowToPage(wanted, layout.Records())
+	}
 	l.findPositions()
 	return wanted, nil
+}
+
+// narrowToPage drops records that first_index and limit leave out, so that their rows are not sorted.
+func (l *recordLister) narrowToPage(wanted *sharding.Bitmap, records uint64) {
+	first, limit := min(l.req.GetFirstIndex(), records), l.req.GetLimit()
+	wanted.Remove(sharding.Run{Count: first})
+	if len(l.req.GetStates()) == 0 && !l.req.GetOnlyRecordErrors() && limit > 0 && limit < records-first {
+		wanted.Remove(sharding.Run{First: first + limit, Count: records - first - limit})
+	}
 }
 
 func (l *recordLister) findPositions() {
