@@ -313,6 +313,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
 	judge := &earlystop.Judge{Engine: s.engine, Outputs: jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil), Live: s.dispatch.Histories(), Log: c.Logger}
 	s.running.Go(func() { judge.Run(run) })
+	s.running.Go(func() { s.api.TaskUsage().Run(run, s.engine, s.dispatch) })
 	s.running.Go(func() { workerstore.CollectLoop(run, s.workerStore) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {

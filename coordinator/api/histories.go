@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,6 +26,7 @@ type historyService struct {
 	points  *points.Cache
 	outputs *jobresults.OutputStore
 	live    *livehistory.Store
+	usage   *taskusage.Recorder
 }
 
 // ListHistories implements HistoryService.
@@ -39,6 +41,12 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 			scan.next, scan.end = *task, *task+1
 		}
 	})
+	if attempt := req.GetUsageOfAttempt(); err == nil && attempt > 0 {
+		if scan.end-scan.next != 1 {
+			return request.Invalid("usage_of_attempt is for one task: name it, as in %d:0", job)
+		}
+		return stream.Send(&volleyv1.ListHistoriesResponse{Usage: s.usage.Samples(taskusage.Key{Job: job, Index: scan.next, Attempt: attempt})})
+	}
 	if err != nil || spec.GetSpace().GetMap() != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
+	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/objstore"
@@ -218,7 +219,7 @@ func New(c Config) *Server {
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
-		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
+		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories, usage: &taskusage.Recorder{}},
 	}
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs}
 	s.Notifier = notify.New(notify.Config{
@@ -232,6 +233,9 @@ func New(c Config) *Server {
 	}
 	return s
 }
+
+// TaskUsage returns the recorder that the API reads. The caller runs it.
+func (s *Server) TaskUsage() *taskusage.Recorder { return s.histories.usage }
 
 // Register adds the services to a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {

@@ -197,6 +197,11 @@ var layers = []layer{
 		reason: "it decides firings, and submits their jobs through an interface",
 	},
 	{
+		folder: "coordinator/internal/taskusage",
+		allow:  []string{"proto", "coordinator/dispatch", "coordinator/state", "coordinator/internal/request"},
+		reason: "joins the samples of workers with the attempts that the state knows",
+	},
+	{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
 			"proto", "sharding", "internal", "coordinator/state", "coordinator/engine",
