@@ -935,6 +935,11 @@ func (c *Client) RerunSteps(ctx context.Context, id string, failedOnly bool, ste
 	return r.GetChildren(), err
 }
 
+// ExplainBriefly is Explain with reason and remedy only, which costs the coordinator less.
+func (c *Client) ExplainBriefly(ctx context.Context, id string) (*volleyv1.ExplainJobResponse, error) {
+	return call(ctx, c, "explain job "+id, c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})
+}
+
 // Explain says why a job or task waits or failed.
 func (c *Client) Explain(ctx context.Context, ref Ref) (*volleyv1.ExplainJobResponse, error) {
 	return call(ctx, c, fmt.Sprintf("explain job %s", ref), c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: ref.String()})

@@ -27,6 +27,9 @@ func templateFuncs(l *language) template.FuncMap {
 		"enum":     render.Enum,
 		"params":   render.Params,
 		"money":    render.Money,
+		"names":    render.FirstNames,
+		"spent":    timeSpent,
+		"units":    func(milli any) float64 { return toFloat(milli) / 1000 },
 		"join":     strings.Join,
 		"list":     func(items ...any) []any { return items },
 		"millis":   func(n any) string { return render.Duration(time.Duration(toFloat(n)) * time.Millisecond) },
@@ -35,6 +38,17 @@ func templateFuncs(l *language) template.FuncMap {
 		"number":   func(n any) string { return render.Number(toFloat(n)) },
 		"percent":  func(n any) string { return render.Percent(toFloat(n)) },
 	}
+}
+
+// timeSpent is the time between two Unix milliseconds: 0 without a start, and until now without an end.
+func timeSpent(start, end int64) time.Duration {
+	if start == 0 {
+		return 0
+	}
+	if end == 0 {
+		end = time.Now().UnixMilli()
+	}
+	return time.Duration(max(end-start, 0)) * time.Millisecond
 }
 
 // toFloat converts a number of any type. A template turns the panic for anything else into an error.

@@ -45,6 +45,9 @@ type request struct {
 // CanChange reports whether to show buttons. The coordinator decides whether a change is allowed.
 func (r *request) CanChange() bool { return r.Role != "viewer" }
 
+// CanOperate is CanChange for the settings of the cluster.
+func (r *request) CanOperate() bool { return r.CanChange() && r.Role != "submitter" }
+
 // Query returns a parameter of the address.
 func (r *request) Query(name string) string { return strings.TrimSpace(r.URL.Query().Get(name)) }
 

@@ -9,6 +9,25 @@ func (s *Server) addRoutes() {
 	// Results and tasks.
 
 	// The cluster.
+	s.handlePage("", readOverview)
+	s.handlePage("nodes", readNodes)
+	s.handlePage("pools", readPools)
+	s.handlePage("pools/{pool}", readPool)
+	s.handleAction("pools/{pool}/resume", resumePool)
+	s.handlePage("queues", readQueues)
+	s.handlePage("users", readUsers)
+	s.handlePage("limits", readLimits)
+	s.handlePage("flows", readFlows)
+	s.handlePage("jobs/{job}/flow", readFlow)
+	s.handleAction("jobs/{job}/flow/rerun", rerunFromStep)
+	s.handleAction("jobs/{job}/flow/event", sendFlowEvent)
+	s.handlePage("schedules", readSchedules)
+	s.handlePage("schedules/show", readSchedule)
+	s.handleAction("schedules/pause", pauseSchedule)
+	s.handleAction("schedules/resume", resumeSchedule)
+	s.handleAction("schedules/run", runSchedule)
+	s.handlePage("notifications", readNotifications)
+	s.handleAction("notifications/test", sendTestNotification)
 }
 
 // A navSection is an entry of the navigation. Name is English, and Icon an SVG path of 16 by 16.

@@ -45,8 +45,8 @@ func (h *queueHistory) Resume(st *state.State) {
 	h.recordSample(time.Now().UnixMilli(), st.JobIndex().Queues())
 }
 
-func (h *queueHistory) Release(_ *state.State, effects []state.Effect) {
-	if len(effects) > 0 && h.isSampleDue.CompareAndSwap(false, true) {
+func (h *queueHistory) Release(*state.State, []state.Effect) {
+	if h.isSampleDue.CompareAndSwap(false, true) {
 		time.AfterFunc(time.Second, func() {
 			h.isSampleDue.Store(false)
 			_ = h.engine.View(context.Background(), h.Resume) // the next change or reader takes another

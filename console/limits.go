@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"cmp"
+
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	limitsPerPage  = 20
+	limitUsageRows = 5
+)
+
+type limitCard struct {
+	*volleyv1.LimitInfo
+	State  string
+	Modes  []string
+	Gauges []limitGauge
+}
+
+// limitGauge is a rate or the concurrency of a limit.
+type limitGauge struct {
+	Label      string
+	Used, Most uint64
+	IsMeasured bool
+}
+
+func readLimits(r *request) (*page, error) {
+	limits, err := r.client.Limits(r.Context())
+	cards := make([]limitCard, len(limits))
+	for i, l := range limits {
+		l.Today = l.Today[:min(len(l.Today), limitUsageRows)]
+		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l)}
+	}
+	return &page{Template: "limits.html", Title: r.T("Limits"), Data: newListPage(r, cards, limitsPerPage)}, err
+}
+
+func listGauges(r *request, l *volleyv1.LimitInfo) (gauges []limitGauge) {
+	for i, rate := range l.GetLimit().GetRates() {
+		g := limitGauge{Label: cmp.Or(rate.GetDimension(), "requests") + " / " + render.Window(rate), Most: rate.GetAmount()}
+		if _, ok := render.UsedFraction(l, i); ok {
+			g.Used, g.IsMeasured = l.GetUsed()[i], true
+		}
+		gauges = append(gauges, g)
+	}
+	if render.HasConcurrency(l.GetLimit()) {
+		gauges = append(gauges, limitGauge{r.T("slots"), render.TakenSlots(l), uint64(l.GetLimit().GetConcurrency()), true})
+	}
+	return gauges
+}

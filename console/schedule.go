@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"cmp"
+	"errors"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/calendar"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	upcomingRuns      = 8
+	firstCalendarYear = 1970
+)
+
+type schedulePage struct {
+	listPage[*volleyv1.ScheduleRun]
+	Status        scheduleRow
+	IsHeld        bool
+	Rule, Warning string
+	Upcoming      []calendar.Run
+	// PreviousYear and NextYear are 0 beyond the years that can be shown.
+	Year, PreviousYear, NextYear int
+	Months                       []calendarMonth
+}
+
+type calendarMonth struct {
+	time.Month
+	// Blanks is the number of cells before the first day. Weeks begin on Monday.
+	Blanks int
+	Days   []calendarDay
+}
+
+type calendarDay struct {
+	Number  int
+	Holiday string
+	// Note has the time of the first run and why it was moved, or why runs are not known.
+	Note                                          string
+	HasRun, IsMoved, IsClosed, IsUnknown, IsToday bool
+}
+
+func readSchedule(r *request) (*page, error) {
+	status, err := r.client.Schedule(r.Context(), r.Query("name"))
+	if err != nil {
+		return nil, err
+	}
+	history := slices.Clone(status.GetHistory())
+	slices.Reverse(history)
+	p := &schedulePage{listPage: newListPage(r, history, upcomingRuns), Status: scheduleRow{status}}
+	if p.IsHeld, err = r.client.HoldsSchedules(r.Context()); err != nil {
+		return nil, err
+	}
+	if timetable, unknown := calendar.Compile(status.GetSchedule().GetTimetable()); unknown != nil {
+		p.Warning = unknown.Error() // the coordinator may know zones and calendars that this program lacks
+	} else {
+		err = p.addTimetable(timetable, time.Now().In(timetable.Calendar().Location()))
+	}
+	return &page{Template: "schedule.html", Title: status.GetSchedule().GetName(), Data: p}, err
+}
+
+func (p *schedulePage) addTimetable(timetable *calendar.Timetable, now time.Time) error {
+	year, err := strconv.Atoi(cmp.Or(p.Query("year"), strconv.Itoa(now.Year())))
+	if err != nil || year < firstCalendarYear || year > calendar.LastYear {
+		return p.invalid("year must be from %d to %d", firstCalendarYear, calendar.LastYear)
+	}
+	p.Year, p.Rule = year, timetable.String()
+	if year > firstCalendarYear {
+		p.PreviousYear = year - 1
+	}
+	if year < calendar.LastYear {
+		p.NextYear = year + 1
+	}
+	p.Warning, _ = timetable.Check(now) // the status says if it cannot fire
+	for month := time.January; month <= time.December; month++ {
+		p.Months = append(p.Months, newCalendarMonth(timetable, year, month, timetable.Calendar().DayOf(now)))
+	}
+	for run, err := timetable.Next(now); err == nil && p.Status.GetNextTime() > 0 && len(p.Upcoming) < upcomingRuns; run, err = timetable.Next(run.Time) {
+		p.Upcoming = append(p.Upcoming, run)
+	}
+	return nil
+}
+
+func newCalendarMonth(timetable *calendar.Timetable, year int, month time.Month, today calendar.Day) calendarMonth {
+	m := calendarMonth{Month: month, Blanks: int(time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Weekday()+6) % 7}
+	for day := calendar.NewDay(year, month, 1); day < calendar.NewDay(year, month+1, 1); day++ {
+		d := calendarDay{Number: len(m.Days) + 1, IsToday: day == today}
+		d.IsClosed, d.Holiday = timetable.Calendar().Closed(day)
+		if run, err := timetable.FirstRunOn(day); err == nil {
+			d.HasRun, d.IsMoved, d.Note = true, run.Reason != "", run.Time.Format("15:04 ")+run.Reason
+		} else if !errors.Is(err, calendar.ErrEnded) {
+			d.IsUnknown, d.Note = true, err.Error()
+		}
+		m.Days = append(m.Days, d)
+	}
+	return m
+}
+
+func scheduleAddress(name string) string { return "schedules/show?name=" + url.QueryEscape(name) }
+
+func pauseSchedule(r *request) (next, notice string, err error) {
+	_, err = r.client.PauseSchedule(r.Context(), r.FormValue("name"), true)
+	return scheduleAddress(r.FormValue("name")), r.T("The schedule is paused."), err
+}
+
+func resumeSchedule(r *request) (next, notice string, err error) {
+	_, err = r.client.PauseSchedule(r.Context(), r.FormValue("name"), false)
+	return scheduleAddress(r.FormValue("name")), r.T("The schedule is active again."), err
+}
+
+func runSchedule(r *request) (next, notice string, err error) {
+	_, err = r.client.RunSchedule(r.Context(), &volleyv1.RunScheduleRequest{Name: r.FormValue("name")})
+	if err == nil {
+		r.session.RunTasks()
+	}
+	return scheduleAddress(r.FormValue("name")), r.T("A run was requested."), err
+}
