@@ -242,7 +242,7 @@ var layers = []layer{
 			"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},
