@@ -88,7 +88,7 @@ demo: build examples ## Run the digits sweep, embedded, and rank its result
 .PHONY: deps
 deps: ## Install system packages that the tests need
 	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
-		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge; do \
+		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium; do \
 		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
 	done; \
 	for m in mpi4py torch sklearn; do \
@@ -123,7 +123,7 @@ CONCURRENT_TESTS = ./coordinator ./worker ./test/nemesis ./worker/checkpoint ./c
 BULK_TESTS := TestKilledWhileMoving TestAllMoved TestLargeMessages TestNoAllocationPerTask TestBadPeers TestBitFlips \
 	TestReportCodecAllocs TestLargeSpecs TestResultsInBoundedBatches TestReuseAgainstOracle TestPackOutputs \
 	TestAnswersAreBounded TestLossIsNoDeath TestMassRestart TestScale TestScalePaced TestFake TestLimitsKept \
-	TestHundredBegin TestNobodyGives TestManySmall TestMomentOfMany TestSubmitRefuses
+	TestHundredBegin TestNobodyGives TestManySmall TestMomentOfMany TestSubmitRefuses TestInBrowser
 BULK_PATTERN = ^($(subst $() ,|,$(BULK_TESTS)))$$
 BULK_PACKAGES = $$(grep -rlE '^func ($(subst $() ,|,$(BULK_TESTS)))\(' --include='*_test.go' . | xargs -n 1 dirname | sort -u)
 
@@ -167,7 +167,7 @@ test-serial: test-programs ## Run only the simulations and the tests of pure cod
 	@$(call go-test,$(SERIAL_TESTS),,CGO_ENABLED=0 nice)
 
 .PHONY: test-bulk
-test-bulk: test-programs ## Run only the tests with much data that test-concurrent leaves out
+test-bulk: test-programs playwright ## Run only the tests with much data that test-concurrent leaves out
 	@$(call go-test,$(BULK_PACKAGES),-run '$(BULK_PATTERN)',CGO_ENABLED=0)
 
 .PHONY: race
@@ -216,6 +216,17 @@ aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 uv: ## Install uv for the tests, into .bin
 	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt) || echo 'the test of uv is left out'
 
+.PHONY: playwright
+playwright: ## Install Playwright for the console's tests, into .bin
+	@$(call install-python,.bin/browser,test/browser/requirements.txt) || echo 'the test in a browser is left out'
+
+.PHONY: screenshots
+screenshots: build examples playwright ## Take screenshots of the console into .bin/screenshots, and docs/console.png (Debian)
+	@$(call install-debian,chromium fonts-inter fonts-noto-cjk)
+	test/browser/with-jobs '$(CURDIR)/.bin/browser/bin/python' -B '$(CURDIR)/test/browser/screenshots.py' --styles window,light,dark,narrow,ja \
+		'$(CURDIR)/.bin/screenshots' . jobs jobs/1/sweep jobs/1/tasks/0 jobs/2/rows jobs/3 jobs/4/flow flows schedules nodes pools queues users limits notifications
+	cp .bin/screenshots/jobs-1-sweep-window.png docs/console.png
+
 # termtosvg stops at the end of its input, so it reads a pipe that stays open and empty.
 .PHONY: recording
 recording: build examples ## Record the README's run again, as docs/recording/sweep.svg
@@ -230,7 +241,7 @@ aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 # The folders whose Python is checked. Add each new one.
-CHECKED_PYTHON := bench/pools bench/tables examples/paper
+CHECKED_PYTHON := bench/pools bench/tables examples/paper test/browser
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
