@@ -98,6 +98,16 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 		return fmt.Errorf("read logs of %s: %w", ref, err)
 	}
 	key := output.Ref{Job: job, Index: index, Attempt: attempt}
+	if req.Query != nil {
+		excerpt, err := readExcerpt(reader, key, req.Query)
+		if errors.Is(err, output.ErrNotFound) {
+			return l.readRemote(ctx, ref, req, yield, none(err))
+		}
+		if err == nil && !yield(&volleyv1.ReadLogsResponse{Stream: req.Query.Stream, Attempt: attempt, Excerpt: excerpt}, nil) {
+			return errReaderStopped
+		}
+		return err
+	}
 	for i, s := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDOUT, volleyv1.LogStream_LOG_STREAM_STDERR} {
 		if len(req.Streams) > 0 && !slices.Contains(req.Streams, s) {
 			continue
@@ -125,6 +135,30 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 		}
 	}
 	return nil
+}
+
+// readExcerpt answers a query, without times.
+func readExcerpt(reader *output.Reader, key output.Ref, q *volleyv1.LogQuery) (*volleyv1.LogExcerpt, error) {
+	x, stream := &volleyv1.LogExcerpt{Size: &volleyv1.LogSizes{}}, output.Stdout
+	if q.Stream == volleyv1.LogStream_LOG_STREAM_UNSPECIFIED {
+		return x, errors.Join(
+			reader.Read(key, output.Stdout, -1, func(_ []byte, end int64) error { x.Size.Stdout = end; return nil }),
+			reader.Read(key, output.Stderr, -1, func(_ []byte, end int64) error { x.Size.Stderr = end; return nil }))
+	}
+	if q.Stream == volleyv1.LogStream_LOG_STREAM_STDERR {
+		stream = output.Stderr
+	}
+	err := reader.Read(key, stream, q.Offset, func(p []byte, _ int64) error {
+		x.Data = append(x.Data, p...)
+		if int64(len(x.Data)) >= q.Length {
+			return errReaderStopped
+		}
+		return nil
+	})
+	if errors.Is(err, errReaderStopped) {
+		x.Data, err = x.Data[:max(0, q.Length)], nil
+	}
+	return x, err
 }
 
 // readRemote asks the coordinator for output that another node may have. It returns notFound if there is none.

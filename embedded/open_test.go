@@ -127,6 +127,15 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	if out, errs, err := logs(t, third, client.Ref{ID: id}, &volleyv1.ReadLogsRequest{TailBytes: 2, Streams: []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR}}); out != "" || errs != "r\n" || err != nil {
 		t.Errorf("local tail: %q, %q, %v", out, errs, err)
 	}
+	var excerpts []*volleyv1.LogExcerpt
+	for _, q := range []*volleyv1.LogQuery{{}, {Stream: volleyv1.LogStream_LOG_STREAM_STDERR, Offset: 1, Length: 2}} {
+		for m := range third.Logs(t.Context(), client.Ref{ID: id}, &volleyv1.ReadLogsRequest{Query: q}) {
+			excerpts = append(excerpts, m.GetExcerpt())
+		}
+	}
+	if len(excerpts) != 2 || excerpts[0].GetSize().GetStdout() != 4 || string(excerpts[1].GetData()) != "rr" {
+		t.Errorf("local excerpts: %v", excerpts)
+	}
 	for _, ref := range []client.Ref{{ID: "99"}, {ID: id, Index: 5, Child: true}} {
 		if _, _, err := logs(t, third, ref, &volleyv1.ReadLogsRequest{}); client.Kind(err) != client.NotFound {
 			t.Errorf("logs of %s: %v", ref, err)
