@@ -7,6 +7,13 @@ func (s *Server) addRoutes() {
 	// Jobs.
 
 	// Results and tasks.
+	s.handlePage("jobs/{job}/sweep", readSweep)
+	s.handlePage("jobs/{job}/rows", readRows)
+	s.handlePage("jobs/{job}/tasks/{task}", s.readTask)
+	s.handleAction("jobs/{job}/tasks/{task}/rerun", rerunTask)
+	s.handleFile("jobs/{job}/tasks/{task}/log/{stream}", writeLog)
+	s.handleFile("jobs/{job}/outputs/{digest}", writeOutput)
+	s.handleFile("jobs/{job}/records/{signature}", writeRecordImage)
 
 	// The cluster.
 	s.handlePage("", readOverview)

@@ -40,6 +40,8 @@ type Options struct {
 	Name string
 	// OnOldLink is called when the latest link is opened again or too late. It should print a new one. It may be nil.
 	OnOldLink func()
+	// Checkpoints lists those of a task from their store, oldest first. If it is nil, pages name only the newest.
+	Checkpoints CheckpointLister
 }
 
 // A Server is the HTTP handler of a console.

@@ -34,3 +34,6 @@ func Connect(c *client.Client) Connector {
 		return use(Session{Client: c, Logs: logs, Explain: c.Explain, RunTasks: func() {}})
 	}
 }
+
+// A CheckpointLister reads the store of checkpoints, which the API does not.
+type CheckpointLister func(context.Context, *client.Client, *volleyv1.Job, *volleyv1.Child) ([]*volleyv1.CheckpointInfo, error)

@@ -69,6 +69,7 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 			return err
 		}
 	}
+	options.Checkpoints = newCheckpointLister(a, s.embedded)
 	link, stop := startConsole(a, listener, options)
 	defer stop()
 	a.printf("%s\n", link)

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	maxFields     = 100
+	maxFieldBytes = 200
+	// maxFieldColumns is how many parameters a table shows, and how many values.
+	maxFieldColumns = 10
+	// maxResultBytes bounds the results that are read for one page.
+	maxResultBytes = 16 << 20
+)
+
+// readResults returns up to most rows, and fewer if they are large.
+func readResults(r *request, req *volleyv1.ListResultsRequest, most int) (results []*volleyv1.Child, hasMore bool, _ error) {
+	size := 0
+	for c, err := range r.client.Results(r.Context(), req) {
+		if err != nil || len(results) == most || size > maxResultBytes {
+			return results, true, err
+		}
+		results, size = append(results, c), size+len(c.GetOutput())+len(c.GetParams())
+	}
+	return results, false, nil
+}
+
+// A resultField is a parameter or a reported value. Number is NaN unless it is one.
+type resultField struct {
+	Name, Text string
+	Number     float64
+}
+
+// parseFields returns the members of a JSON object, shortened for display.
+func parseFields(object string) (fields []resultField) {
+	members, _ := rows.AppendMembers(nil, object) // anything else has none
+	for _, m := range members[:min(len(members), maxFields)] {
+		f := resultField{text.Clip(rows.Unquote(m.Key), maxFieldBytes), rows.Unquote(m.Value), math.NaN()}
+		if v, err := strconv.ParseFloat(m.Value, 64); err == nil {
+			f.Number, f.Text = v, render.Short(json.Number(m.Value))
+		}
+		f.Text = text.Clip(f.Text, maxFieldBytes)
+		fields = append(fields, f)
+	}
+	return fields
+}
+
+func findField(fields []resultField, name string) resultField {
+	if i := slices.IndexFunc(fields, func(f resultField) bool { return f.Name == name }); i >= 0 {
+		return fields[i]
+	}
+	return resultField{Number: math.NaN()}
+}
+
+// fieldNames are the columns of a table, in the order of their first appearance.
+type fieldNames []string
+
+func (n fieldNames) withNamesOf(fields []resultField, most int) fieldNames {
+	for _, f := range fields {
+		if len(n) < most && !slices.Contains(n, f.Name) {
+			n = append(n, f.Name)
+		}
+	}
+	return n
+}
+
+// Cells returns a text for each column.
+func (n fieldNames) Cells(fields []resultField) (cells []string) {
+	for _, name := range n {
+		cells = append(cells, findField(fields, name).Text)
+	}
+	return cells
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"slices"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	recordsPerPage = 50
+	maxRecordFiles = 4
+	// maxLiveRecords is the largest map whose page updates itself: the coordinator passes over all rows for a page.
+	maxLiveRecords = 100_000
+)
+
+type rowsPage struct {
+	*jobHeader
+	Rows           []recordRow
+	Fields, Values fieldNames
+	// First, Previous and Next are the records with which pages begin. Next is 0 on the last.
+	First, Previous, Next          uint64
+	HasImages, HasFiles, HasErrors bool
+}
+
+type recordRow struct {
+	*volleyv1.Child
+	Fields, Values []resultField
+	Outputs        []fileLink
+	// Image and Task are addresses, or empty.
+	Image, Task string
+}
+
+func readRows(r *request) (*page, error) {
+	header, err := readJobHeader(r, "rows")
+	if err != nil {
+		return nil, err
+	}
+	first, err := parseIndex(r, r.Query("from"))
+	if err != nil {
+		return nil, err
+	}
+	p := &rowsPage{jobHeader: header, First: first, Previous: first - min(first, recordsPerPage)}
+	req := &volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Records: p.Job.GetRecords() != nil, FirstIndex: first, Limit: recordsPerPage + 1}
+	if r.Query("failed") != "" {
+		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
+	}
+	records, hasMore, err := readResults(r, req, recordsPerPage)
+	for _, c := range records {
+		p.addRow(c)
+		if hasMore {
+			p.Next = c.GetIndex() + 1
+		}
+	}
+	return &page{Template: "rows.html", Title: p.Job.GetName(), Data: p, Static: p.Job.GetRecords().GetTotal() > maxLiveRecords}, err
+}
+
+func (p *rowsPage) addRow(c *volleyv1.Child) {
+	row := recordRow{Child: c, Fields: parseFields(c.GetParams()), Values: parseFields(c.GetOutput()), Outputs: linkOutputs(p.Job, c, maxRecordFiles)}
+	if c.RecordTask != nil {
+		row.Task = taskAddress(p.Job, c.GetRecordTask())
+	} else if len(c.GetAttempts()) > 0 { // the record is a task
+		row.Task = taskAddress(p.Job, c.GetIndex())
+	}
+	// A table may have a column "path" too, but what that names is not a record.
+	if p.Spec.GetSpace().GetMap().GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
+		row.Image = linkRecordImage(p.Job, c)
+		row.Fields = slices.DeleteFunc(row.Fields, func(f resultField) bool { return f.Name != "file" })
+	}
+	p.Rows, p.Fields, p.Values = append(p.Rows, row), p.Fields.withNamesOf(row.Fields, maxFieldColumns), p.Values.withNamesOf(row.Values, maxFieldColumns)
+	p.HasImages, p.HasFiles, p.HasErrors = p.HasImages || row.Image != "", p.HasFiles || row.Outputs != nil, p.HasErrors || c.RecordTask != nil
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"cmp"
+	"html/template"
+	"math"
+	"slices"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/plot"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	maxSweepTasks = 1000
+	// maxRanked is the length of the ranking. Its tasks get curves, as do so many more that run.
+	maxRanked      = 25
+	maxCurveValues = 150
+	// maxSweepMarks bounds the dots and lines of scatter plots and parallel coordinates together.
+	maxSweepMarks = 700
+)
+
+// Guesses for values that the job file does not name as its metric.
+var (
+	higherIsBetter = lazyregexp.New(`(?i)acc|score|auc|f1|reward|precision|recall|bleu|iou|r2`)
+	lowerIsBetter  = lazyregexp.New(`(?i)loss|err|mse|mae|perplexity`)
+)
+
+type sweepPage struct {
+	*jobHeader
+	// Metric is the one of Metrics that ranks. Goal is "min" or "max".
+	Metric, Goal               string
+	Metrics, Params            fieldNames
+	Trials, Ranking            []*sweepTrial
+	IsPartial                  bool
+	Drawn                      int
+	Curves, Scatters, Parallel template.HTML
+}
+
+type sweepTrial struct {
+	Index          uint64
+	State, Class   string
+	Rank           int
+	Params, Values []resultField
+	// Value is NaN for a task that has none, or has failed.
+	Value float64
+}
+
+// tier sorts tasks that ran to their end before those with an interim value, and those before the rest.
+func (t *sweepTrial) tier() int {
+	switch {
+	case math.IsNaN(t.Value):
+		return 2
+	case t.State != "SUCCEEDED":
+		return 1
+	}
+	return 0
+}
+
+func readSweep(r *request) (*page, error) {
+	header, err := readJobHeader(r, "sweep")
+	if err != nil {
+		return nil, err
+	}
+	p := &sweepPage{jobHeader: header}
+	if err := p.readTrials(); err != nil {
+		return nil, err
+	}
+	if err := p.chooseMetric(); err != nil {
+		return nil, err
+	}
+	p.rankTrials()
+	return &page{Template: "sweep.html", Title: p.Job.GetName(), Data: p}, p.drawCharts()
+}
+
+// readTrials reads the first tasks that have started, and if there are more, also the best.
+func (p *sweepPage) readTrials() error {
+	const running = volleyv1.JobState_JOB_STATE_RUNNING
+	seen := map[uint64]bool{}
+	started := []volleyv1.JobState{running, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
+	err := p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started, Limit: maxSweepTasks + 1}, seen)
+	if err == nil && p.IsPartial && p.Job.GetBest() != nil {
+		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: maxRanked}, seen)
+	}
+	if n := p.Job.GetCounts().GetRunning(); err == nil && p.IsPartial && n > 0 {
+		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started[:1], Limit: min(n, maxRanked)}, seen)
+	}
+	return err
+}
+
+func (p *sweepPage) addTrials(req *volleyv1.ListResultsRequest, seen map[uint64]bool) error {
+	tasks, hasMore, err := readResults(p.request, req, maxSweepTasks)
+	p.IsPartial = p.IsPartial || hasMore
+	for _, c := range tasks {
+		if seen[c.GetIndex()] {
+			continue
+		}
+		seen[c.GetIndex()] = true
+		t := &sweepTrial{Index: c.GetIndex(), State: render.TaskState(c), Params: parseFields(c.GetParams())}
+		t.Values = slices.DeleteFunc(parseFields(c.GetOutput()), func(f resultField) bool { return math.IsNaN(f.Number) })
+		if c.Metric != nil {
+			t.Values = slices.Insert(t.Values, 0, resultField{p.Job.GetMetric().GetName(), render.Number(c.GetMetric()), c.GetMetric()})
+		}
+		p.Trials, p.Params, p.Metrics = append(p.Trials, t), p.Params.withNamesOf(t.Params, maxFields), p.Metrics.withNamesOf(t.Values, maxFields)
+	}
+	return err
+}
+
+func (p *sweepPage) chooseMetric() error {
+	named := p.Job.GetMetric()
+	p.Metric = cmp.Or(p.Query("metric"), named.GetName())
+	if p.Metric == "" && len(p.Metrics) > 0 {
+		p.Metric = p.Metrics[max(0, slices.IndexFunc(p.Metrics, higherIsBetter.MatchString), slices.IndexFunc(p.Metrics, lowerIsBetter.MatchString))]
+	}
+	wantsHigh := higherIsBetter.MatchString(p.Metric) && !lowerIsBetter.MatchString(p.Metric)
+	if p.Metric == named.GetName() {
+		wantsHigh = named.GetGoal() == volleyv1.Goal_GOAL_MAX
+	}
+	switch goal := p.Query("goal"); {
+	case goal == "max", goal == "" && wantsHigh:
+		p.Goal = "max"
+	case goal == "min", goal == "":
+		p.Goal = "min"
+	default:
+		return p.invalid("The goal %q is neither min nor max.", goal)
+	}
+	return nil
+}
+
+func (p *sweepPage) rankTrials() {
+	for _, t := range p.Trials {
+		t.Value = findField(t.Values, p.Metric).Number
+		if t.State == "FAILED" {
+			t.Value = math.NaN()
+		}
+	}
+	slices.SortFunc(p.Trials, func(a, b *sweepTrial) int {
+		byValue := cmp.Compare(a.Value, b.Value)
+		if p.Goal == "max" {
+			byValue = -byValue
+		}
+		return cmp.Or(a.tier()-b.tier(), byValue, cmp.Compare(a.Index, b.Index))
+	})
+	for i, t := range p.Trials[:min(len(p.Trials), maxRanked)] {
+		if !math.IsNaN(t.Value) {
+			t.Rank, p.Ranking = i+1, append(p.Ranking, t)
+		}
+	}
+	if len(p.Params) > maxFieldColumns {
+		p.Params = slices.DeleteFunc(p.Params, p.isConstant)
+		p.Params = p.Params[:min(len(p.Params), maxFieldColumns)]
+	}
+}
+
+func (p *sweepPage) isConstant(param string) bool {
+	first := findField(p.Trials[0].Params, param).Text
+	return !slices.ContainsFunc(p.Trials, func(t *sweepTrial) bool { return findField(t.Params, param).Text != first })
+}
+
+// OtherMetrics are the further columns of the ranking.
+func (p *sweepPage) OtherMetrics() fieldNames {
+	others := slices.DeleteFunc(slices.Clone(p.Metrics), func(name string) bool { return name == p.Metric || slices.Contains(p.Params, name) })
+	return others[:min(len(others), maxFieldColumns/2)]
+}
+
+// drawCharts draws the best trials, running ones, and of too many others every nth.
+func (p *sweepPage) drawCharts() (err error) {
+	sweep, curves := plot.Sweep{Metric: p.Metric, Params: p.Params}, 0
+	stride := 1 + len(p.Trials)*(len(p.Params)+1)/maxSweepMarks
+	for i, t := range p.Trials {
+		trial := plot.Trial{Params: p.Params.Cells(t.Params), Value: t.Value, Unfinished: t.tier() > 0, Link: taskAddress(p.Job, t.Index)}
+		if i < maxRanked || len(p.Trials) <= 2*maxRanked || t.State == "RUNNING" && curves < 2*maxRanked {
+			curves++
+			if trial.Curve, err = p.readCurve(t.Index); err != nil {
+				return err
+			}
+		} else if i%stride != 0 {
+			continue
+		}
+		sweep.Trials = append(sweep.Trials, trial)
+	}
+	p.Drawn = len(sweep.Trials)
+	for i, t := range p.Ranking {
+		t.Class = plot.RankClass(i, p.Drawn)
+	}
+	byStep, parallel, scatters := plot.InlineSweep(sweep)
+	p.Curves, p.Parallel = drawFigure(byStep, ""), drawFigure(parallel, "")
+	for _, chart := range scatters {
+		p.Scatters += drawFigure(chart, "")
+	}
+	return nil
+}
+
+func (p *sweepPage) readCurve(index uint64) (curve []plot.Point, _ error) {
+	for h, err := range p.client.Histories(p.Context(), &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(p.Job, index).String(), MaxValues: maxCurveValues}) {
+		if err != nil {
+			return nil, err
+		}
+		for _, series := range h.GetSeries() {
+			if series.GetName() == p.Metric {
+				curve = pointsOfSeries(series)
+			}
+		}
+	}
+	return curve, nil
+}
