@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/testing/benchtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker"
+)
+
+// failOneTask ends tasks without starting processes. The one with this index fails.
+type failOneTask uint64
+
+func (index failOneTask) Execute(task *worker.Task, result *worker.Result) {
+	if task.Index == uint64(index) {
+		result.Outcome, result.ExitCode = volleyv1.Outcome_OUTCOME_FAILED, 1
+	}
+}
+
+func TestInBrowser(t *testing.T) {
+	const playwright, failedTask = "../.bin/browser/bin/playwright", 765432
+	for _, program := range []string{playwright, "chromium"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Logf("left out, until `make deps playwright`: %v", err)
+			return
+		}
+	}
+	c := newCluster(t)
+	u := c.signIn(t, pki.Submitter, "ann")
+	// The task waits for this file when it runs a second time.
+	gate := filepath.Join(t.TempDir(), "gate")
+	stop := c.startWorker(worker.Config{Name: "simulated", Executor: failOneTask(failedTask)})
+	id := u.run(fmt.Sprintf(`
+name: haystack
+array: 1000000
+run: |
+  if mkdir %[1]s.tried 2>/dev/null; then echo "no needle in {index}"; exit 1; fi
+  seq 200
+  until [ -e %[1]s ]; do sleep 0.1; done
+  echo "found the needle in {index}"`, gate))
+	stop()
+	defer c.startWorker(worker.Config{Name: "real"})()
+	must(u.client.Rerun(t.Context(), id, true)) // as a process, for its output
+	u.await(id)
+
+	server := httptest.NewServer(u.console)
+	defer server.Close()
+	link := server.URL + u.console.NewLink()
+	u.console.link.expires = time.Now().Add(time.Hour) // a busy machine starts a browser slowly
+	script := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(playwright), "python"), "-B", "../test/browser/rerun.py", link, strconv.Itoa(failedTask), gate)
+	if out, err := script.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// BenchmarkOpenBrowsers reports the CPU that coordinator and console use together while 50 browsers update their pages.
+// An iteration is one update, and takes two seconds.
+func BenchmarkOpenBrowsers(b *testing.B) {
+	c := newCluster(b)
+	u := c.signIn(b, pki.Admin, "ann")
+	defer c.startWorker(worker.Config{Name: "simulated", Executor: failOneTask(7)})()
+	spec := must(u.client.Job(b.Context(), client.Ref{ID: u.run("run: 'true'")})).GetSpec()
+	var all sync.WaitGroup
+	for range 50 {
+		all.Go(func() {
+			for range benchtest.Size(10_000) / 50 {
+				must(u.client.Submit(b.Context(), client.Submission{Spec: spec}))
+			}
+		})
+	}
+	all.Wait()
+	id := u.run(fmt.Sprintf("run: 'true'\narray: %d", benchtest.Size(1_000_000)))
+	u.submit(jobThatWaits)
+	paths := []string{"", "jobs", "jobs/" + id, "jobs/" + id + "/tasks/7", "nodes"}
+	for _, pages := range benchtest.Cases([]int{5, 50}) {
+		b.Run(fmt.Sprintf("pages=%d", pages), func(b *testing.B) {
+			before := processCPUTime()
+			for b.Loop() {
+				for i := range 50 {
+					path := fmt.Sprintf("%s?tab=%d", paths[i%len(paths)], i%pages)
+					all.Go(func() {
+						if w := u.send(http.MethodGet, path, nil, updateHeader, "1"); w.Code != http.StatusOK {
+							b.Errorf("%s: status %d", path, w.Code)
+						}
+					})
+					time.Sleep(2 * time.Second / 50)
+				}
+			}
+			all.Wait()
+			b.ReportMetric(100*float64(processCPUTime()-before)/float64(b.Elapsed()), "%core")
+		})
+	}
+}
+
+func processCPUTime() time.Duration {
+	var usage syscall.Rusage
+	must(0, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
