@@ -88,7 +88,7 @@ demo: build examples ## Run the digits sweep, embedded, and rank its result
 .PHONY: deps
 deps: ## Install system packages that the tests need
 	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
-		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium; do \
+		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium curl:curl; do \
 		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
 	done; \
 	for m in mpi4py torch sklearn; do \
