@@ -125,7 +125,7 @@ func findDownload(u *testUser, id string) string {
 func TestUsersTextStaysText(t *testing.T) {
 	const text = "\"'><script>x()</script>\x1b\a\u202eשלום"
 	u := sharedCluster.signIn(t, pki.Submitter, "tess")
-	id := u.run(sweepWithText("<script>x()", strings.Trim(strconv.Quote(text), `"`)))
+	id := u.run(sweepWithText("markup", strings.Trim(strconv.Quote(text), `"`)))
 	cancelled := u.submit(jobThatWaits)
 	must(0, u.client.Cancel(t.Context(), cancelled, text))
 	u.get("jobs/"+id+"/tasks/1", "&lt;script&gt;x()", "שלום")

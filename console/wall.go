@@ -44,14 +44,14 @@ func readWall(r *request) (*page, error) {
 	}
 	shown := wall{Active: active, Ended: ended}
 	for _, q := range queues {
-		shown.Running += q.GetRunning()
-		shown.Waiting += q.GetRunnable()
+		shown.Waiting += q.GetRunnable() + q.GetRunning() // which counts leased tasks that have not started
 	}
 	for _, n := range nodes {
 		if n.State == volleyv1.NodeState_NODE_STATE_LEFT {
 			continue
 		}
 		shown.NodeCount++
+		shown.Running += n.Running
 		if n.State == volleyv1.NodeState_NODE_STATE_READY {
 			shown.ReadyNodes++
 		}
@@ -62,6 +62,7 @@ func readWall(r *request) (*page, error) {
 			})
 		}
 	}
+	shown.Waiting -= min(shown.Running, shown.Waiting)
 	return &page{Template: "wall.html", Title: r.T("Overview"), Data: shown}, nil
 }
 

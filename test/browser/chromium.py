@@ -24,7 +24,8 @@ PATIENCE_MS = 120_000
 def open_page() -> Iterator[Page]:
     """Yields a tab, and fails afterwards if a script has failed or a page has broken its security policy."""
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=OFFLINE_FLAGS)
+        flags = [*OFFLINE_FLAGS, "--font-render-hinting=none"]
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         page = browser.new_page(locale="en-US", viewport={"width": 1360, "height": 850})
         page.set_default_timeout(PATIENCE_MS)
         errors: list[str] = []
