@@ -54,7 +54,7 @@ func TestChartsTakeAnyNumbers(t *testing.T) {
 func TestSweepRanks(t *testing.T) {
 	t.Parallel()
 	u := sharedCluster.signIn(t, pki.Submitter, "ranker")
-	const job = "run: sh fit.sh {x}\nsweep: {grid: {x: [2, 3, 1]}}\n"
+	const job = "run: sh fit.sh {x}\nsweep: {params: {x: [2, 3, 1]}}\n"
 	const script = `echo loss=nan; echo loss=$1; echo "{\"epochs\": 5, \"accuracy\": $1}" > results.json`
 	unnamed, named := u.run(job, "fit.sh", script), u.run(job+`metric: {name: loss, goal: min, pattern: 'loss=(\S+)'}`, "fit.sh", script)
 	for path, want := range map[string]string{
