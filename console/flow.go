@@ -16,7 +16,7 @@ import (
 const stepsPerPage = 100
 
 type flowPage struct {
-	*request
+	*jobHeader
 	Flow          *volleyv1.GetFlowResponse
 	Steps         paged[*volleyv1.StepStatus]
 	Graph         flowGraph
@@ -27,11 +27,15 @@ type flowPage struct {
 }
 
 func readFlow(r *request) (*page, error) {
-	flow, err := r.client.Flow(r.Context(), r.PathValue("job"))
+	header, err := readJobHeader(r, "flow")
 	if err != nil {
 		return nil, err
 	}
-	p := flowPage{request: r, Flow: flow, Steps: cutPage(r, "page", flow.GetSteps(), stepsPerPage)}
+	flow, err := r.client.Flow(r.Context(), header.Job.GetId())
+	if err != nil {
+		return nil, err
+	}
+	p := flowPage{jobHeader: header, Flow: flow, Steps: cutPage(r, "page", flow.GetSteps(), stepsPerPage)}
 	p.Graph = layOutSteps(p.Steps.Rows)
 	var end int64
 	for _, s := range flow.GetSteps() {

@@ -87,18 +87,22 @@ func (p *overviewPage) readJobs() error {
 		PageSize: overviewScan, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED},
 		Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Since: time.Now().Add(-24 * time.Hour).UnixMilli(),
 	})
-	var failing []*volleyv1.Job
+	var failing, partlyWaiting []*volleyv1.Job
 	for _, j := range started {
 		if j.GetCounts().GetRunning()+j.GetCounts().GetStarting() == 0 {
 			waiting = append(waiting, j)
-		} else if len(p.Running) < overviewRows {
+		} else {
 			p.Running = append(p.Running, j)
+			if j.GetCounts().GetRunnable() > 0 {
+				partlyWaiting = append(partlyWaiting, j)
+			}
 		}
 		if j.GetCounts().GetFailed() > 0 && !j.GetFlow() {
 			failing = append(failing, j)
 		}
 	}
-	p.Waiting = p.explainFirst(waiting)
+	p.Running = p.Running[:min(len(p.Running), overviewRows)]
+	p.Waiting = p.explainFirst(append(waiting, partlyWaiting...))
 	p.Failing = p.explainFirst(slices.DeleteFunc(append(failing, failed...), (*volleyv1.Job).GetCancelled))
 	return cmp.Or(startedErr, waitingErr, failedErr)
 }

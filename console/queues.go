@@ -51,7 +51,7 @@ func drawQueues(r *request, queues []*volleyv1.QueueInfo, maxCharts int) (charts
 			waiting.Points = append(waiting.Points, plot.Point{X: float64(s.GetTime()), Y: float64(s.GetRunnable())})
 		}
 		for _, line := range []chartLine{running, waiting} {
-			charts = append(charts, timeChart(q.GetQueue().GetName()+" · "+line.Name, formatWholeCount, line))
+			charts = append(charts, timeChart(q.GetQueue().GetName(), formatWholeCount, line))
 		}
 	}
 	return charts
