@@ -903,6 +903,11 @@ func (c *Client) Children(ctx context.Context, req *volleyv1.ListChildrenRequest
 	})
 }
 
+// SummarizeTasks counts the tasks of a job by index range, and picks some of them.
+func (c *Client) SummarizeTasks(ctx context.Context, req *volleyv1.SummarizeTasksRequest) (*volleyv1.SummarizeTasksResponse, error) {
+	return call(ctx, c, "summarize tasks of job "+req.GetJobId(), c.jobs.SummarizeTasks, req)
+}
+
 // Cancel fails all tasks of a job that have not started.
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 	_, err := call(ctx, c, "cancel job "+id, c.jobs.CancelJob, &volleyv1.CancelJobRequest{JobId: id, Reason: reason})

@@ -229,7 +229,10 @@ var jobCalls = map[string]jobCall{
 	"DescribeJobs": {redacts, true, func(id string) proto.Message {
 		return &volleyv1.DescribeJobsRequest{JobIds: []string{id, id + ":0"}, WithSpec: true}
 	}},
-	"ListJobs":      {redacts, true, func(string) proto.Message { return &volleyv1.ListJobsRequest{} }},
+	"ListJobs": {redacts, true, func(string) proto.Message { return &volleyv1.ListJobsRequest{} }},
+	"SummarizeTasks": {redacts, true, func(id string) proto.Message {
+		return &volleyv1.SummarizeTasksRequest{JobId: id, Picks: []*volleyv1.TaskPick{{Limit: 10}}}
+	}},
 	"ListChildren":  {redacts, true, func(id string) proto.Message { return &volleyv1.ListChildrenRequest{JobId: id} }},
 	"WatchJob":      {redacts, true, func(id string) proto.Message { return &volleyv1.WatchJobRequest{JobId: id} }},
 	"ExplainJob":    {redacts, true, func(id string) proto.Message { return &volleyv1.ExplainJobRequest{JobId: id} }},

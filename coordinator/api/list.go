@@ -144,6 +144,9 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 	if !matchesName(req.GetName(), j.Name(), req.GetIgnoreCase()) || !matchesDefinition(req.GetDefinition(), j.Spec.GetOrigin().GetDefinition()) {
 		return false
 	}
+	if s := req.GetSearch(); s != "" && !strings.Contains(strings.ToLower(j.Name()), strings.ToLower(s)) && s != j.IDString() {
+		return false
+	}
 	if share := req.GetShareIdentifier(); share != "" && j.Spec.GetAws().GetShareIdentifier() != share {
 		return false
 	}
@@ -166,8 +169,20 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 }
 
 // mayMatch reports false if the request filters by something that the caller may not see of the job.
+// It also applies label_or_tag, since labels are public and tags are not.
 func mayMatch(st *state.State, who request.Caller, req *volleyv1.ListJobsRequest, j *state.Job) bool {
+	if pair := req.GetLabelOrTag(); pair != "" && !hasPair(j.Spec.GetLabels(), pair) {
+		return hasPair(j.Tags(), pair) && who.AccessTo(st, j) > request.SeeJob
+	}
 	return req.GetDefinition() == "" && req.GetShareIdentifier() == "" || who.AccessTo(st, j) > request.SeeJob
+}
+
+// hasPair reports whether labels or tags have KEY or KEY=VALUE.
+func hasPair[P interface {
+	GetKey() string
+	GetValue() string
+}](pairs []P, wanted string) bool {
+	return slices.ContainsFunc(pairs, func(p P) bool { return wanted == p.GetKey() || wanted == p.GetKey()+"="+p.GetValue() })
 }
 
 // listedState is the state of a job as the request means its states.

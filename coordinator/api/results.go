@@ -67,6 +67,31 @@ func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChild
 	return out, nil
 }
 
+// SummarizeTasks implements JobService.
+func (l *resultLister) SummarizeTasks(ctx context.Context, req *volleyv1.SummarizeTasksRequest) (*volleyv1.SummarizeTasksResponse, error) {
+	if err := checkPicks(req.GetPicks()); err != nil {
+		return nil, err
+	}
+	r, err := l.newReader(ctx, request.SeeJob, req.GetJobId(), 0, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer r.points.Close()
+	s := &taskSummarizer{rows: r}
+	if err := s.countRanges(ctx, req.GetFirstIndex(), cmp.Or(req.GetEndIndex(), math.MaxUint64)); err != nil {
+		return nil, err
+	}
+	out := &volleyv1.SummarizeTasksResponse{Ranges: s.ranges}
+	for _, pick := range req.GetPicks() {
+		tasks, err := s.pickTasks(ctx, pick)
+		if err != nil {
+			return nil, err
+		}
+		out.Picked = append(out.Picked, &volleyv1.PickedTasks{Tasks: tasks})
+	}
+	return out, nil
+}
+
 // ListResults implements JobService.
 func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
 	if _, ok := volleyv1.ResultOrder_name[int32(req.GetOrder())]; !ok {

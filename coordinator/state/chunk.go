@@ -21,9 +21,12 @@ const (
 
 // chunk holds the records of up to 1024 neighbouring tasks.
 type chunk struct {
-	// epoch in which the chunk may be written to, see jobTable.epoch.
-	epoch uint64
-	recs  []record
+	// epoch in which the chunk may be written to, see jobTable.epoch. Its low half keeps a chunk at 128 bytes.
+	epoch uint32
+	// succeeded and failed are cached by TaskCounter once all tasks have ended, and are 0 after a write.
+	// Frozen copies must not read them.
+	succeeded, failed uint16
+	recs              []record
 	// history has the earlier attempts, oldest first, of tasks that had
 	// more than one.
 	history map[uint16][]record
@@ -44,7 +47,7 @@ type chunk struct {
 }
 
 func newChunk(epoch, size, first uint64) *chunk {
-	c := &chunk{epoch: epoch, recs: make([]record, min(chunkLen, size-first))}
+	c := &chunk{epoch: uint32(epoch), recs: make([]record, min(chunkLen, size-first))}
 	// A record is read before it is written. On fresh memory that would take two page faults, and the second
 	// interrupts all CPUs.
 	clear(c.recs)
@@ -53,7 +56,7 @@ func newChunk(epoch, size, first uint64) *chunk {
 
 // clone copies everything that a mutation may write to.
 func (c *chunk) clone(epoch uint64) *chunk {
-	n := &chunk{epoch: epoch, recs: slices.Clone(c.recs), output: slices.Clone(c.output), metric: slices.Clone(c.metric)}
+	n := &chunk{epoch: uint32(epoch), recs: slices.Clone(c.recs), output: slices.Clone(c.output), metric: slices.Clone(c.metric)}
 	if c.history != nil {
 		n.history = make(map[uint16][]record, len(c.history))
 		for k, v := range c.history {

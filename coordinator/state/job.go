@@ -459,10 +459,11 @@ func (j *Job) writableRecord(i uint64) (*chunk, uint16, *record) {
 	case c == nil:
 		c = newChunk(j.epoch, j.MaxSize(), i&^(chunkLen-1))
 		j.chunks[i>>chunkBits] = c
-	case c.epoch != j.epoch:
+	case c.epoch != uint32(j.epoch):
 		c = c.clone(j.epoch)
 		j.chunks[i>>chunkBits] = c
 	}
+	c.succeeded, c.failed = 0, 0
 	return c, k, &c.recs[k]
 }
 
@@ -1134,7 +1135,13 @@ func (j *Job) AWSStoppedAt() int64 {
 
 // Failures groups the failed tasks by reason and exit code, most first.
 func (j *Job) Failures() []*volleyv1.FailureGroup {
-	list := j.groupByReason(j.reasons, func(r *record) bool { return r.phase() == phaseFailed })
+	var blocks []uint64
+	for base, c := range j.chunks {
+		if c.succeeded < chunkLen {
+			blocks = append(blocks, base)
+		}
+	}
+	list := j.groupByReason(blocks, j.reasons, func(r *record) bool { return r.phase() == phaseFailed })
 	for _, u := range append(j.groupByCancelReason(j.cancelled), taskGroup{tasks: j.depFailed, reason: reasonDependency}) {
 		if u.tasks.Empty() {
 			continue

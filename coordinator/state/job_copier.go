@@ -43,8 +43,8 @@ func (c *JobCopier) Copy(s *State, job uint64) *BriefJob {
 		}
 	}
 	for _, chunk := range j.chunks {
-		if chunk.epoch == s.jobs.epoch { // others are shared already, and are not written to
-			chunk.epoch = copiedEpoch
+		if chunk.epoch == uint32(s.jobs.epoch) { // others are shared already, and are not written to
+			chunk.epoch = copiedEpoch & math.MaxUint32
 		}
 	}
 	b := &BriefJob{Job: j.clone(copiedEpoch), Open: s.shares.Policy().GetOpen(), nodeNames: c.nodeNames}

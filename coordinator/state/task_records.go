@@ -427,7 +427,7 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 	for i, r := range t.reasons {
 		remarks[i] = remark(r)
 	}
-	list := t.groupByReason(remarks, func(r *record) bool {
+	list := t.groupByReason(t.Blocks(), remarks, func(r *record) bool {
 		return (r.phase() == phaseSucceeded || r.phase() == phaseReused) && remarks[r.reason].detail != ""
 	})
 	sortGroups(list)
@@ -437,9 +437,9 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 // groupExamples is how many indexes a group names.
 const groupExamples = 10
 
-// groupByReason groups the tasks whose records want accepts by reason and exit code. reasons takes the place of
+// groupByReason groups the tasks of blocks whose records want accepts by reason and exit code. reasons takes the place of
 // t.reasons, and may have one several times.
-func (t *taskRecords) groupByReason(reasons []reason, want func(*record) bool) []*volleyv1.FailureGroup {
+func (t *taskRecords) groupByReason(blocks []uint64, reasons []reason, want func(*record) bool) []*volleyv1.FailureGroup {
 	type key struct{ reason, exit uint16 }
 	groups := map[key]*volleyv1.FailureGroup{}
 	first, firstOf := make([]uint16, len(reasons)), map[reason]uint16{}
@@ -449,7 +449,8 @@ func (t *taskRecords) groupByReason(reasons []reason, want func(*record) bool) [
 		}
 		first[i] = firstOf[r]
 	}
-	for _, base := range slices.Sorted(maps.Keys(t.chunks)) {
+	slices.Sort(blocks)
+	for _, base := range blocks {
 		c := t.chunks[base]
 		for k := range c.recs {
 			r := &c.recs[k]

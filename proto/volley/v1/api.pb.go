@@ -529,6 +529,69 @@ func (GossipState) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
+// Each task is in one category.
+type TaskCategory int32
+
+const (
+	// All tasks.
+	TaskCategory_TASK_CATEGORY_UNSPECIFIED TaskCategory = 0
+	// FAILED in an attempt.
+	TaskCategory_TASK_CATEGORY_FAILED  TaskCategory = 1
+	TaskCategory_TASK_CATEGORY_RUNNING TaskCategory = 2
+	// FAILED while it waited: it was cancelled, or a dependency has failed.
+	TaskCategory_TASK_CATEGORY_CANCELLED TaskCategory = 3
+	// From SUBMITTED to STARTING.
+	TaskCategory_TASK_CATEGORY_WAITING   TaskCategory = 4
+	TaskCategory_TASK_CATEGORY_SUCCEEDED TaskCategory = 5
+)
+
+// Enum value maps for TaskCategory.
+var (
+	TaskCategory_name = map[int32]string{
+		0: "TASK_CATEGORY_UNSPECIFIED",
+		1: "TASK_CATEGORY_FAILED",
+		2: "TASK_CATEGORY_RUNNING",
+		3: "TASK_CATEGORY_CANCELLED",
+		4: "TASK_CATEGORY_WAITING",
+		5: "TASK_CATEGORY_SUCCEEDED",
+	}
+	TaskCategory_value = map[string]int32{
+		"TASK_CATEGORY_UNSPECIFIED": 0,
+		"TASK_CATEGORY_FAILED":      1,
+		"TASK_CATEGORY_RUNNING":     2,
+		"TASK_CATEGORY_CANCELLED":   3,
+		"TASK_CATEGORY_WAITING":     4,
+		"TASK_CATEGORY_SUCCEEDED":   5,
+	}
+)
+
+func (x TaskCategory) Enum() *TaskCategory {
+	p := new(TaskCategory)
+	*p = x
+	return p
+}
+
+func (x TaskCategory) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskCategory) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_api_proto_enumTypes[8].Descriptor()
+}
+
+func (TaskCategory) Type() protoreflect.EnumType {
+	return &file_volley_v1_api_proto_enumTypes[8]
+}
+
+func (x TaskCategory) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskCategory.Descriptor instead.
+func (TaskCategory) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+}
+
 type SubmitJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1590,6 +1653,10 @@ type ListJobsRequest struct {
 	AwsStates bool `protobuf:"varint,16,opt,name=aws_states,json=awsStates,proto3" json:"aws_states,omitempty"`
 	// Only jobs that name this limit in JobSpec.limits.
 	Limit string `protobuf:"bytes,17,opt,name=limit,proto3" json:"limit,omitempty"`
+	// A part of the name, in upper or lower case, or the whole id.
+	Search string `protobuf:"bytes,350,opt,name=search,proto3" json:"search,omitempty"`
+	// KEY or KEY=VALUE. The tags of hidden jobs do not match.
+	LabelOrTag string `protobuf:"bytes,351,opt,name=label_or_tag,json=labelOrTag,proto3" json:"label_or_tag,omitempty"`
 	// Only flows.
 	Flows         bool `protobuf:"varint,370,opt,name=flows,proto3" json:"flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1741,6 +1808,20 @@ func (x *ListJobsRequest) GetAwsStates() bool {
 func (x *ListJobsRequest) GetLimit() string {
 	if x != nil {
 		return x.Limit
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetLabelOrTag() string {
+	if x != nil {
+		return x.LabelOrTag
 	}
 	return ""
 }
@@ -5834,6 +5915,301 @@ func (x *GetBlobResponse) GetData() []byte {
 	return nil
 }
 
+type SummarizeTasksRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	FirstIndex uint64                 `protobuf:"varint,2,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Tasks from this one on are left out; 0: none are. Ranks that the last
+	// attempt did not need are always left out.
+	EndIndex uint64 `protobuf:"varint,3,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
+	// At most 4.
+	Picks         []*TaskPick `protobuf:"bytes,4,rep,name=picks,proto3" json:"picks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SummarizeTasksRequest) Reset() {
+	*x = SummarizeTasksRequest{}
+	mi := &file_volley_v1_api_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SummarizeTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SummarizeTasksRequest) ProtoMessage() {}
+
+func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
+func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *SummarizeTasksRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *SummarizeTasksRequest) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
+func (x *SummarizeTasksRequest) GetEndIndex() uint64 {
+	if x != nil {
+		return x.EndIndex
+	}
+	return 0
+}
+
+func (x *SummarizeTasksRequest) GetPicks() []*TaskPick {
+	if x != nil {
+		return x.Picks
+	}
+	return nil
+}
+
+type TaskPick struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Category TaskCategory           `protobuf:"varint,1,opt,name=category,proto3,enum=volley.v1.TaskCategory" json:"category,omitempty"`
+	// How many tasks of the category to pass over.
+	Skip uint64 `protobuf:"varint,2,opt,name=skip,proto3" json:"skip,omitempty"`
+	// At most 200.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// A repeatable sample of all that follow, instead of the first.
+	Sample        bool `protobuf:"varint,4,opt,name=sample,proto3" json:"sample,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskPick) Reset() {
+	*x = TaskPick{}
+	mi := &file_volley_v1_api_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskPick) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskPick) ProtoMessage() {}
+
+func (x *TaskPick) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
+func (*TaskPick) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *TaskPick) GetCategory() TaskCategory {
+	if x != nil {
+		return x.Category
+	}
+	return TaskCategory_TASK_CATEGORY_UNSPECIFIED
+}
+
+func (x *TaskPick) GetSkip() uint64 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
+func (x *TaskPick) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *TaskPick) GetSample() bool {
+	if x != nil {
+		return x.Sample
+	}
+	return false
+}
+
+type SummarizeTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 1000, ascending and without gaps. All but the last have one size.
+	Ranges []*TaskRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// One for each pick.
+	Picked        []*PickedTasks `protobuf:"bytes,2,rep,name=picked,proto3" json:"picked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SummarizeTasksResponse) Reset() {
+	*x = SummarizeTasksResponse{}
+	mi := &file_volley_v1_api_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SummarizeTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SummarizeTasksResponse) ProtoMessage() {}
+
+func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
+func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *SummarizeTasksResponse) GetPicked() []*PickedTasks {
+	if x != nil {
+		return x.Picked
+	}
+	return nil
+}
+
+type TaskRange struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	FirstIndex uint64                 `protobuf:"varint,1,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Indexed by TaskCategory.
+	Counts        []uint64 `protobuf:"varint,2,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskRange) Reset() {
+	*x = TaskRange{}
+	mi := &file_volley_v1_api_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskRange) ProtoMessage() {}
+
+func (x *TaskRange) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
+func (*TaskRange) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *TaskRange) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
+func (x *TaskRange) GetCounts() []uint64 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+type PickedTasks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ascending, with their last 3 attempts, without `output` and `files`, and
+	// without `params` of more than 4 KiB.
+	Tasks         []*Child `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PickedTasks) Reset() {
+	*x = PickedTasks{}
+	mi := &file_volley_v1_api_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PickedTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PickedTasks) ProtoMessage() {}
+
+func (x *PickedTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
+func (*PickedTasks) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *PickedTasks) GetTasks() []*Child {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
@@ -5934,7 +6310,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\brepeated\x18\x04 \x01(\x01R\brepeated\x12\x1b\n" +
 	"\tlength_ms\x18\x05 \x01(\x03R\blengthMs\x12#\n" +
 	"\rcheckpoint_ms\x18\x06 \x01(\x03R\fcheckpointMs\x12\x19\n" +
-	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xa0\x04\n" +
+	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xdc\x04\n" +
 	"\x0fListJobsRequest\x12+\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -5958,7 +6334,10 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x10share_identifier\x18\x0f \x01(\tR\x0fshareIdentifier\x12\x1d\n" +
 	"\n" +
 	"aws_states\x18\x10 \x01(\bR\tawsStates\x12\x14\n" +
-	"\x05limit\x18\x11 \x01(\tR\x05limit\x12\x15\n" +
+	"\x05limit\x18\x11 \x01(\tR\x05limit\x12\x17\n" +
+	"\x06search\x18\xde\x02 \x01(\tR\x06search\x12!\n" +
+	"\flabel_or_tag\x18\xdf\x02 \x01(\tR\n" +
+	"labelOrTag\x12\x15\n" +
 	"\x05flows\x18\xf2\x02 \x01(\bR\x05flows\"^\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.volley.v1.JobR\x04jobs\x12&\n" +
@@ -6304,7 +6683,27 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x0eGetBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\"%\n" +
 	"\x0fGetBlobResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data*\x81\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x97\x01\n" +
+	"\x15SummarizeTasksRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1f\n" +
+	"\vfirst_index\x18\x02 \x01(\x04R\n" +
+	"firstIndex\x12\x1b\n" +
+	"\tend_index\x18\x03 \x01(\x04R\bendIndex\x12)\n" +
+	"\x05picks\x18\x04 \x03(\v2\x13.volley.v1.TaskPickR\x05picks\"\x81\x01\n" +
+	"\bTaskPick\x123\n" +
+	"\bcategory\x18\x01 \x01(\x0e2\x17.volley.v1.TaskCategoryR\bcategory\x12\x12\n" +
+	"\x04skip\x18\x02 \x01(\x04R\x04skip\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06sample\x18\x04 \x01(\bR\x06sample\"v\n" +
+	"\x16SummarizeTasksResponse\x12,\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x14.volley.v1.TaskRangeR\x06ranges\x12.\n" +
+	"\x06picked\x18\x02 \x03(\v2\x16.volley.v1.PickedTasksR\x06picked\"D\n" +
+	"\tTaskRange\x12\x1f\n" +
+	"\vfirst_index\x18\x01 \x01(\x04R\n" +
+	"firstIndex\x12\x16\n" +
+	"\x06counts\x18\x02 \x03(\x04R\x06counts\"5\n" +
+	"\vPickedTasks\x12&\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x05tasks*\x81\x01\n" +
 	"\aJobSort\x12\x18\n" +
 	"\x14JOB_SORT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_SORT_CREATED\x10\x01\x12\x14\n" +
@@ -6364,13 +6763,21 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x12GOSSIP_STATE_ALIVE\x10\x01\x12\x18\n" +
 	"\x14GOSSIP_STATE_SUSPECT\x10\x02\x12\x15\n" +
 	"\x11GOSSIP_STATE_DEAD\x10\x03\x12\x15\n" +
-	"\x11GOSSIP_STATE_LEFT\x10\x042\xd6\b\n" +
+	"\x11GOSSIP_STATE_LEFT\x10\x04*\xb7\x01\n" +
+	"\fTaskCategory\x12\x1d\n" +
+	"\x19TASK_CATEGORY_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14TASK_CATEGORY_FAILED\x10\x01\x12\x19\n" +
+	"\x15TASK_CATEGORY_RUNNING\x10\x02\x12\x1b\n" +
+	"\x17TASK_CATEGORY_CANCELLED\x10\x03\x12\x19\n" +
+	"\x15TASK_CATEGORY_WAITING\x10\x04\x12\x1b\n" +
+	"\x17TASK_CATEGORY_SUCCEEDED\x10\x052\xb2\t\n" +
 	"\n" +
 	"JobService\x12F\n" +
 	"\tSubmitJob\x12\x1b.volley.v1.SubmitJobRequest\x1a\x1c.volley.v1.SubmitJobResponse\x12T\n" +
 	"\fDescribeJobs\x12\x1e.volley.v1.DescribeJobsRequest\x1a\x1f.volley.v1.DescribeJobsResponse\"\x03\x90\x02\x01\x12H\n" +
 	"\bListJobs\x12\x1a.volley.v1.ListJobsRequest\x1a\x1b.volley.v1.ListJobsResponse\"\x03\x90\x02\x01\x12T\n" +
-	"\fListChildren\x12\x1e.volley.v1.ListChildrenRequest\x1a\x1f.volley.v1.ListChildrenResponse\"\x03\x90\x02\x01\x12J\n" +
+	"\fListChildren\x12\x1e.volley.v1.ListChildrenRequest\x1a\x1f.volley.v1.ListChildrenResponse\"\x03\x90\x02\x01\x12Z\n" +
+	"\x0eSummarizeTasks\x12 .volley.v1.SummarizeTasksRequest\x1a!.volley.v1.SummarizeTasksResponse\"\x03\x90\x02\x01\x12J\n" +
 	"\bWatchJob\x12\x1a.volley.v1.WatchJobRequest\x1a\x1b.volley.v1.WatchJobResponse\"\x03\x90\x02\x010\x01\x12K\n" +
 	"\tCancelJob\x12\x1b.volley.v1.CancelJobRequest\x1a\x1c.volley.v1.CancelJobResponse\"\x03\x90\x02\x02\x12T\n" +
 	"\fTerminateJob\x12\x1e.volley.v1.TerminateJobRequest\x1a\x1f.volley.v1.TerminateJobResponse\"\x03\x90\x02\x02\x12C\n" +
@@ -6405,8 +6812,8 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 	return file_volley_v1_api_proto_rawDescData
 }
 
-var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -6416,209 +6823,222 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(NodeState)(0),                   // 5: volley.v1.NodeState
 	(DeviceState)(0),                 // 6: volley.v1.DeviceState
 	(GossipState)(0),                 // 7: volley.v1.GossipState
-	(*SubmitJobRequest)(nil),         // 8: volley.v1.SubmitJobRequest
-	(*SubmitJobResponse)(nil),        // 9: volley.v1.SubmitJobResponse
-	(*PlanJobRequest)(nil),           // 10: volley.v1.PlanJobRequest
-	(*PlanJobResponse)(nil),          // 11: volley.v1.PlanJobResponse
-	(*DeferredPlan)(nil),             // 12: volley.v1.DeferredPlan
-	(*RunReason)(nil),                // 13: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 14: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 15: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 16: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 17: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 18: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 19: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 20: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 21: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 22: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 23: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 24: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 25: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 26: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 27: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 28: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 29: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 30: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 31: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 32: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 33: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 34: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 35: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 36: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 37: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 38: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 39: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 40: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 41: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 42: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 43: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 44: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 45: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 46: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 47: volley.v1.ExplainJobResponse
-	(*MachineWait)(nil),              // 48: volley.v1.MachineWait
-	(*RootCause)(nil),                // 49: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 50: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 51: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 52: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 53: volley.v1.Node
-	(*DiskShortage)(nil),             // 54: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 55: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 56: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 57: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 58: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 59: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 60: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 61: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 62: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 63: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 64: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 65: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 66: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 67: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 68: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 69: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 70: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 71: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 72: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 73: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 74: volley.v1.GetBlobResponse
-	nil,                              // 75: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 76: volley.v1.JobSpec
-	(*Job)(nil),                      // 77: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 78: volley.v1.GetFlowResponse
-	(*Dependency)(nil),               // 79: volley.v1.Dependency
-	(*Child)(nil),                    // 80: volley.v1.Child
-	(JobState)(0),                    // 81: volley.v1.JobState
-	(*Label)(nil),                    // 82: volley.v1.Label
-	(*Turn)(nil),                     // 83: volley.v1.Turn
-	(BlockCause)(0),                  // 84: volley.v1.BlockCause
-	(*Resources)(nil),                // 85: volley.v1.Resources
-	(*ImageSupport)(nil),             // 86: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 87: volley.v1.Saving
-	(*MetricSeries)(nil),             // 88: volley.v1.MetricSeries
+	(TaskCategory)(0),                // 8: volley.v1.TaskCategory
+	(*SubmitJobRequest)(nil),         // 9: volley.v1.SubmitJobRequest
+	(*SubmitJobResponse)(nil),        // 10: volley.v1.SubmitJobResponse
+	(*PlanJobRequest)(nil),           // 11: volley.v1.PlanJobRequest
+	(*PlanJobResponse)(nil),          // 12: volley.v1.PlanJobResponse
+	(*DeferredPlan)(nil),             // 13: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 14: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 15: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 16: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 17: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 18: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 19: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 20: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 21: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 22: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 23: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 24: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 25: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 26: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 27: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 28: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 29: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 30: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 31: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 32: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 33: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 34: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 35: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 36: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 37: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 38: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 39: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 40: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 41: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 42: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 43: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 44: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 45: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 46: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 47: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 48: volley.v1.ExplainJobResponse
+	(*MachineWait)(nil),              // 49: volley.v1.MachineWait
+	(*RootCause)(nil),                // 50: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 51: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 52: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 53: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 54: volley.v1.Node
+	(*DiskShortage)(nil),             // 55: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 56: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 57: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 58: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 59: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 60: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 61: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 62: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 63: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 64: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 65: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 66: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 67: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 68: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 69: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 70: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 71: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 72: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 73: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 74: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 75: volley.v1.GetBlobResponse
+	(*SummarizeTasksRequest)(nil),    // 76: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 77: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 78: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 79: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 80: volley.v1.PickedTasks
+	nil,                              // 81: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 82: volley.v1.JobSpec
+	(*Job)(nil),                      // 83: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 84: volley.v1.GetFlowResponse
+	(*Dependency)(nil),               // 85: volley.v1.Dependency
+	(*Child)(nil),                    // 86: volley.v1.Child
+	(JobState)(0),                    // 87: volley.v1.JobState
+	(*Label)(nil),                    // 88: volley.v1.Label
+	(*Turn)(nil),                     // 89: volley.v1.Turn
+	(BlockCause)(0),                  // 90: volley.v1.BlockCause
+	(*Resources)(nil),                // 91: volley.v1.Resources
+	(*ImageSupport)(nil),             // 92: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 93: volley.v1.Saving
+	(*MetricSeries)(nil),             // 94: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	76, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	77, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	76, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	14, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	13, // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	12, // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	78, // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	79, // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	17, // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	75, // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	77, // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	80, // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	76, // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	79, // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	19, // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	18, // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	81, // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	82, // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 18: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	77, // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	81, // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	80, // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	77, // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 23: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	39, // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	35, // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	1,  // 26: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	37, // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	38, // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	38, // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	38, // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,  // 31: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 32: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	36, // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	81, // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 35: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	43, // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 37: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	81, // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 39: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	80, // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	81, // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 42: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	50, // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	50, // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	83, // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	84, // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	49, // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	48, // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	4,  // 49: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	47, // 50: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	53, // 51: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	53, // 52: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,  // 53: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	85, // 54: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	85, // 55: volley.v1.Node.used:type_name -> volley.v1.Resources
-	82, // 56: volley.v1.Node.labels:type_name -> volley.v1.Label
-	64, // 57: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	55, // 58: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	54, // 59: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	86, // 60: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	58, // 61: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,  // 62: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	59, // 63: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	63, // 64: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	62, // 65: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	85, // 66: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	87, // 67: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	88, // 68: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,  // 69: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	67, // 70: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	68, // 71: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	47, // 72: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	8,  // 73: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	15, // 74: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	20, // 75: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	22, // 76: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	24, // 77: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	26, // 78: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	28, // 79: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	30, // 80: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	32, // 81: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	34, // 82: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	41, // 83: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	44, // 84: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	46, // 85: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	10, // 86: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	51, // 87: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	56, // 88: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	60, // 89: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	65, // 90: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	69, // 91: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	71, // 92: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	73, // 93: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	9,  // 94: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	16, // 95: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	21, // 96: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	23, // 97: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	25, // 98: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	27, // 99: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	29, // 100: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	31, // 101: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	33, // 102: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	40, // 103: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	42, // 104: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	45, // 105: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	47, // 106: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	11, // 107: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	52, // 108: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	57, // 109: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	61, // 110: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	66, // 111: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	70, // 112: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	72, // 113: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	74, // 114: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	94, // [94:115] is the sub-list for method output_type
-	73, // [73:94] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	83,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	82,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	15,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	84,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	85,  // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	18,  // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	81,  // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	83,  // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	86,  // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	82,  // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	85,  // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	20,  // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	19,  // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	87,  // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	88,  // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 18: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	83,  // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	87,  // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	86,  // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	83,  // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,   // 23: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	40,  // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	36,  // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	1,   // 26: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	38,  // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	39,  // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	39,  // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	39,  // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 31: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 32: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	37,  // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	87,  // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 35: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	44,  // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 37: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	87,  // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 39: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	86,  // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	87,  // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 42: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	51,  // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	89,  // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	90,  // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	4,   // 49: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 50: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 51: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 52: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 53: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	91,  // 54: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	91,  // 55: volley.v1.Node.used:type_name -> volley.v1.Resources
+	88,  // 56: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 57: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 58: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 59: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	92,  // 60: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 61: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 62: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 63: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 64: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 65: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	91,  // 66: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	93,  // 67: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	94,  // 68: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 69: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 70: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 71: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	77,  // 72: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 73: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	79,  // 74: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	80,  // 75: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	86,  // 76: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 77: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 78: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 79: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 80: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 81: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	76,  // 82: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 83: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 84: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 85: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 86: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 87: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 88: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 89: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 90: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 91: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 92: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 93: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 94: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 95: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 96: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	70,  // 97: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	72,  // 98: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	74,  // 99: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 100: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 101: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 102: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 103: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	78,  // 104: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 105: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 106: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 107: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 108: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 109: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 110: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 111: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 112: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 113: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 114: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 115: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 116: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 117: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 118: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	71,  // 119: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	73,  // 120: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	75,  // 121: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	100, // [100:122] is the sub-list for method output_type
+	78,  // [78:100] is the sub-list for method input_type
+	78,  // [78:78] is the sub-list for extension type_name
+	78,  // [78:78] is the sub-list for extension extendee
+	0,   // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -6642,8 +7062,8 @@ func file_volley_v1_api_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
-			NumEnums:      8,
-			NumMessages:   68,
+			NumEnums:      9,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -19,20 +19,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	JobService_SubmitJob_FullMethodName    = "/volley.v1.JobService/SubmitJob"
-	JobService_DescribeJobs_FullMethodName = "/volley.v1.JobService/DescribeJobs"
-	JobService_ListJobs_FullMethodName     = "/volley.v1.JobService/ListJobs"
-	JobService_ListChildren_FullMethodName = "/volley.v1.JobService/ListChildren"
-	JobService_WatchJob_FullMethodName     = "/volley.v1.JobService/WatchJob"
-	JobService_CancelJob_FullMethodName    = "/volley.v1.JobService/CancelJob"
-	JobService_TerminateJob_FullMethodName = "/volley.v1.JobService/TerminateJob"
-	JobService_RerunJob_FullMethodName     = "/volley.v1.JobService/RerunJob"
-	JobService_DeleteJobs_FullMethodName   = "/volley.v1.JobService/DeleteJobs"
-	JobService_ReadLogs_FullMethodName     = "/volley.v1.JobService/ReadLogs"
-	JobService_ReadJobLogs_FullMethodName  = "/volley.v1.JobService/ReadJobLogs"
-	JobService_ListResults_FullMethodName  = "/volley.v1.JobService/ListResults"
-	JobService_ExplainJob_FullMethodName   = "/volley.v1.JobService/ExplainJob"
-	JobService_PlanJob_FullMethodName      = "/volley.v1.JobService/PlanJob"
+	JobService_SubmitJob_FullMethodName      = "/volley.v1.JobService/SubmitJob"
+	JobService_DescribeJobs_FullMethodName   = "/volley.v1.JobService/DescribeJobs"
+	JobService_ListJobs_FullMethodName       = "/volley.v1.JobService/ListJobs"
+	JobService_ListChildren_FullMethodName   = "/volley.v1.JobService/ListChildren"
+	JobService_SummarizeTasks_FullMethodName = "/volley.v1.JobService/SummarizeTasks"
+	JobService_WatchJob_FullMethodName       = "/volley.v1.JobService/WatchJob"
+	JobService_CancelJob_FullMethodName      = "/volley.v1.JobService/CancelJob"
+	JobService_TerminateJob_FullMethodName   = "/volley.v1.JobService/TerminateJob"
+	JobService_RerunJob_FullMethodName       = "/volley.v1.JobService/RerunJob"
+	JobService_DeleteJobs_FullMethodName     = "/volley.v1.JobService/DeleteJobs"
+	JobService_ReadLogs_FullMethodName       = "/volley.v1.JobService/ReadLogs"
+	JobService_ReadJobLogs_FullMethodName    = "/volley.v1.JobService/ReadJobLogs"
+	JobService_ListResults_FullMethodName    = "/volley.v1.JobService/ListResults"
+	JobService_ExplainJob_FullMethodName     = "/volley.v1.JobService/ExplainJob"
+	JobService_PlanJob_FullMethodName        = "/volley.v1.JobService/PlanJob"
 )
 
 // JobServiceClient is the client API for JobService service.
@@ -62,6 +63,9 @@ type JobServiceClient interface {
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
 	// Lists the tasks (children) of one job by index.
 	ListChildren(ctx context.Context, in *ListChildrenRequest, opts ...grpc.CallOption) (*ListChildrenResponse, error)
+	// Counts a job's tasks by index range and picks some of them. The size of the
+	// response does not depend on that of the job. It is not one snapshot.
+	SummarizeTasks(ctx context.Context, in *SummarizeTasksRequest, opts ...grpc.CallOption) (*SummarizeTasksResponse, error)
 	// Streams the job: immediately, then after changes (coalesced to
 	// min_interval_ms). The stream ends after the terminal state.
 	WatchJob(ctx context.Context, in *WatchJobRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchJobResponse], error)
@@ -131,6 +135,16 @@ func (c *jobServiceClient) ListChildren(ctx context.Context, in *ListChildrenReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListChildrenResponse)
 	err := c.cc.Invoke(ctx, JobService_ListChildren_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) SummarizeTasks(ctx context.Context, in *SummarizeTasksRequest, opts ...grpc.CallOption) (*SummarizeTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SummarizeTasksResponse)
+	err := c.cc.Invoke(ctx, JobService_SummarizeTasks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -300,6 +314,9 @@ type JobServiceServer interface {
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
 	// Lists the tasks (children) of one job by index.
 	ListChildren(context.Context, *ListChildrenRequest) (*ListChildrenResponse, error)
+	// Counts a job's tasks by index range and picks some of them. The size of the
+	// response does not depend on that of the job. It is not one snapshot.
+	SummarizeTasks(context.Context, *SummarizeTasksRequest) (*SummarizeTasksResponse, error)
 	// Streams the job: immediately, then after changes (coalesced to
 	// min_interval_ms). The stream ends after the terminal state.
 	WatchJob(*WatchJobRequest, grpc.ServerStreamingServer[WatchJobResponse]) error
@@ -346,6 +363,9 @@ func (UnimplementedJobServiceServer) ListJobs(context.Context, *ListJobsRequest)
 }
 func (UnimplementedJobServiceServer) ListChildren(context.Context, *ListChildrenRequest) (*ListChildrenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListChildren not implemented")
+}
+func (UnimplementedJobServiceServer) SummarizeTasks(context.Context, *SummarizeTasksRequest) (*SummarizeTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SummarizeTasks not implemented")
 }
 func (UnimplementedJobServiceServer) WatchJob(*WatchJobRequest, grpc.ServerStreamingServer[WatchJobResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchJob not implemented")
@@ -466,6 +486,24 @@ func _JobService_ListChildren_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(JobServiceServer).ListChildren(ctx, req.(*ListChildrenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_SummarizeTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SummarizeTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).SummarizeTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_SummarizeTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).SummarizeTasks(ctx, req.(*SummarizeTasksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -644,6 +682,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListChildren",
 			Handler:    _JobService_ListChildren_Handler,
+		},
+		{
+			MethodName: "SummarizeTasks",
+			Handler:    _JobService_SummarizeTasks_Handler,
 		},
 		{
 			MethodName: "CancelJob",
