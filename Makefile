@@ -112,7 +112,7 @@ SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./ex
 	$(addprefix ./coordinator/,internal/flows internal/jobresults internal/planner internal/reuse state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool taskfile) \
 	$(addprefix ./internal/,aws/awsid aws/awspolicy aws/awsstack aws/cloudformation aws/eventbridge cluster/idempotency data/export data/filelist data/metrichistory data/results data/rows data/table image/imagespec job/binding job/calendar job/definition job/flow job/holidayfile job/jobfile job/outputpaths job/project job/provenance job/stoprule job/tags sys/clock sys/systemd sys/usage text text/jsonscan text/render text/why) \
-	./cmd/internal/doctor ./internal/text/plot ./cmd/internal/query ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
+	./cmd/internal/doctor ./internal/text/failure ./internal/text/plot ./cmd/internal/query ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./test/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \

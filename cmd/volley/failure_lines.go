@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -29,13 +29,13 @@ const (
 type lastLineReader struct {
 	s     *session
 	job   *volleyv1.Job
-	lines progress.LastLines
+	lines failure.LastLines
 	// bytesRead counts the output that lines was made from.
 	bytesRead int
 }
 
 // readLastLines ignores errors: the summary counts tasks whose output was not read by their reason alone.
-func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures []*volleyv1.FailureGroup) progress.LastLines {
+func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures []*volleyv1.FailureGroup) failure.LastLines {
 	r := &lastLineReader{s: s, job: job}
 	failures = slices.DeleteFunc(slices.Clone(failures), func(g *volleyv1.FailureGroup) bool {
 		return !r.needsOutput(g.ExitCode, g.GetReason(), g.GetStatusReason())
@@ -94,8 +94,8 @@ func (r *lastLineReader) readExamples(ctx context.Context, g *volleyv1.FailureGr
 
 // needsOutput reports whether a process has run, and only its output can tell why it failed.
 func (r *lastLineReader) needsOutput(exit *int32, reason, statusReason string) bool {
-	_, namesError := progress.FirstRecordError(reason)
-	return exit != nil && !namesError && !progress.IsSecondaryFailure(r.job, statusReason)
+	_, namesError := failure.FirstRecordError(reason)
+	return exit != nil && !namesError && !failure.IsSecondary(r.job, statusReason)
 }
 
 func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
@@ -124,13 +124,13 @@ type outputTails map[volleyv1.LogStream][]byte
 func (r *lastLineReader) add(task *volleyv1.Child, tails outputTails) {
 	stdout, stderr := tails[volleyv1.LogStream_LOG_STREAM_STDOUT], tails[volleyv1.LogStream_LOG_STREAM_STDERR]
 	r.bytesRead += len(stdout) + len(stderr)
-	r.lines.Add(task, progress.LastLine(stdout, stderr))
+	r.lines.Add(task, failure.LastLine(stdout, stderr))
 }
 
 // readFiles is read for a directory without a worker.
 func (r *lastLineReader) readFiles(ctx context.Context, tasks []*volleyv1.Child) {
 	for _, c := range tasks {
-		logs, ok := r.s.embedded.TaskLogs(ctx, client.ChildRef(r.job, c.GetIndex()), c, &volleyv1.ReadLogsRequest{TailBytes: progress.TailBytes})
+		logs, ok := r.s.embedded.TaskLogs(ctx, client.ChildRef(r.job, c.GetIndex()), c, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes})
 		if !ok || ctx.Err() != nil {
 			return
 		}
@@ -147,7 +147,7 @@ func (r *lastLineReader) readFiles(ctx context.Context, tasks []*volleyv1.Child)
 // readStream is read with one call, which leaves out the tasks that have printed nothing.
 func (r *lastLineReader) readStream(ctx context.Context, tasks []*volleyv1.Child) {
 	req := &volleyv1.ReadJobLogsRequest{
-		JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}, TailBytes: progress.TailBytes,
+		JobId: r.job.GetId(), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}, TailBytes: failure.TailBytes,
 		FirstIndex: tasks[0].GetIndex(), EndIndex: tasks[len(tasks)-1].GetIndex() + 1,
 	}
 	tails, unreadable := outputTails{}, false // of tasks[0]

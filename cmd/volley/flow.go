@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -65,7 +66,7 @@ func quoteFailure(ctx context.Context, a *app, s *session, style render.Style, r
 	explanation, _ := s.Explain(ctx, ref)
 	failures := explanation.GetFailures()
 	if len(failures) > 0 && len(failures[0].GetExamples()) > 0 {
-		ref, kind = client.ChildRef(job, failures[0].GetExamples()[0]), progress.FailureKind(failures[0])
+		ref, kind = client.ChildRef(job, failures[0].GetExamples()[0]), failure.Kind(failures[0])
 	}
 	var stdout, stderr strings.Builder
 	_ = writeLogs(s.logs(ctx, ref, &volleyv1.ReadLogsRequest{TailBytes: tailBytes}), &stdout, &stderr)

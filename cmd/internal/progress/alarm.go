@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -42,19 +43,19 @@ func Alarm(r Report) string {
 }
 
 func commonTaskFailure(r Report) string {
-	groups := mergeFailureGroups(r.Failures)
+	groups := failure.MergeKinds(r.Failures)
 	// Tasks that were cancelled have a reason of their own.
 	if len(groups) != 1 || r.LastLines.Len() > 1 || !slices.Contains([]string{why.Exited, why.NotStarted, why.TimedOut}, groups[0].GetStatusReason()) {
 		return ""
 	}
-	return strings.Join(r.LastLines.split(groups)[0].reasonLines(), " ")
+	return strings.Join(reasonLines(r.LastLines.Groups(r.Job, groups)[0]), " ")
 }
 
 // commonRecordError returns the first error, if the others differ from it only in numbers and paths.
 func commonRecordError(records []*volleyv1.Child) string {
-	_, first := splitVarying(records[0].GetStatusReason())
+	_, first := failure.SplitVarying(records[0].GetStatusReason())
 	if slices.ContainsFunc(records, func(c *volleyv1.Child) bool {
-		_, fixed := splitVarying(c.GetStatusReason())
+		_, fixed := failure.SplitVarying(c.GetStatusReason())
 		return fixed != first
 	}) {
 		return ""

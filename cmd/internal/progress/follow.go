@@ -16,6 +16,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -270,7 +271,7 @@ func restartCause(ranks []*volleyv1.Child, attempt uint32) (rank uint64, cause *
 				continue
 			}
 			neverCommitted = neverCommitted || strings.Contains(a.GetReason(), why.NeverCommitted)
-			if cause == nil || isStoppedRank(cause.GetStatusReason()) && !isStoppedRank(a.GetStatusReason()) {
+			if cause == nil || failure.IsStoppedRank(cause.GetStatusReason()) && !failure.IsStoppedRank(a.GetStatusReason()) {
 				rank, cause = c.GetIndex(), a
 			}
 		}
@@ -289,13 +290,13 @@ func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 		return
 	}
 	f.seenFailed = job.GetCounts().GetFailed()
-	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !IsSecondaryFailure(job, g.GetStatusReason()) })
+	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !failure.IsSecondary(job, g.GetStatusReason()) })
 	for _, g := range e.Failures {
-		if job.MultiNode && cause && IsSecondaryFailure(job, g.GetStatusReason()) {
+		if job.MultiNode && cause && failure.IsSecondary(job, g.GetStatusReason()) {
 			continue // report the rank that caused it instead
 		}
 		if len(g.Examples) > 0 {
-			f.reportFailure(ctx, job, g.Examples[0], 0, FailureKind(g))
+			f.reportFailure(ctx, job, g.Examples[0], 0, failure.Kind(g))
 		}
 	}
 }

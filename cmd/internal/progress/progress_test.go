@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -288,7 +289,7 @@ func TestNoticeAndKind(t *testing.T) {
 		{&volleyv1.FailureGroup{Reason: why.Revoked, ExitCode: &code, StatusReason: why.Exited}, "revoked by the coordinator, exit code 1"},
 		{&volleyv1.FailureGroup{}, "no reason was recorded"},
 	} {
-		if got := FailureKind(tt.g); got != tt.want {
+		if got := failure.Kind(tt.g); got != tt.want {
 			t.Errorf("Kind = %q, want %q", got, tt.want)
 		}
 	}

@@ -158,31 +158,3 @@ func withoutSkippedRecords(reason string) string {
 	}
 	return ""
 }
-
-// failedRemark matches a worker's reason for a shard with failed records, up to the error of the first.
-var failedRemark = lazyregexp.New(`(^|; )\d+ of \d+ records failed: (.*? \(exit code|.*? \()`)
-
-// FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
-// names none.
-func FirstRecordError(reason string) (string, bool) {
-	if !strings.Contains(reason, " records failed: ") {
-		return "", false
-	}
-	at := failedRemark.FindStringIndex(reason)
-	if at == nil {
-		return "", false
-	}
-	message, depth := reason[strings.LastIndexByte(reason[:at[1]], '(')+1:], 1
-	for i, r := range message {
-		switch r {
-		case '(':
-			depth++
-		case ')':
-			depth--
-		}
-		if depth == 0 {
-			return message[:i], true
-		}
-	}
-	return message, true // it was cut short
-}

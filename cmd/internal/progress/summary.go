@@ -3,7 +3,6 @@
 package progress
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -30,7 +30,7 @@ type Report struct {
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
 	// LastLines divides Failures by what their tasks have printed.
-	LastLines LastLines
+	LastLines failure.LastLines
 	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
 	// job skips them.
 	FailedRecords []*volleyv1.Child
@@ -292,10 +292,9 @@ func Failures(w io.Writer, r Report) error {
 	}
 	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
 	const most = 10
-	groups := r.LastLines.split(mergeFailureGroups(r.Failures))
-	sortFailureRows(r.Job, groups)
+	groups := r.LastLines.Groups(r.Job, r.Failures)
 	for i, row := range groups {
-		g := row.failures
+		g := row.Tasks
 		if i == most && !r.All {
 			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-most, r.Job.Id), "")
 			break
@@ -309,7 +308,7 @@ func Failures(w io.Writer, r Report) error {
 			}
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
 		}
-		lines := row.reasonLines()
+		lines := reasonLines(row)
 		t.Add(render.Count(g.Count), lines[0], example)
 		t.Paint(0, r.Style.Red)
 		for _, line := range lines[1:] {
@@ -324,6 +323,19 @@ func Failures(w io.Writer, r Report) error {
 	}
 	_, err := fmt.Fprintf(w, "\n%s\n", render.Clean(r.Hint))
 	return err
+}
+
+// reasonLines returns the cell of the group in the table of failures, line by line.
+func reasonLines(g *failure.Group) []string {
+	// Wrap rather than truncate: a reason ends with the remedy.
+	lines := wrapReason(g.Kind)
+	switch line := g.Line(); {
+	case g.Unread:
+		lines[len(lines)-1] += " (output not read)"
+	case !strings.Contains(g.Kind, line):
+		lines[len(lines)-1] += ": " + line
+	}
+	return lines
 }
 
 // wrapReason breaks a long reason into lines: between its clauses if it can, so that a command in
@@ -345,51 +357,6 @@ func wrapReason(text string) (lines []string) {
 	}
 	return append(lines, text)
 }
-
-// mergeFailureGroups merges groups with the same text.
-func mergeFailureGroups(groups []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
-	var list []*volleyv1.FailureGroup
-	at := map[string]int{}
-	for _, g := range groups {
-		kind := FailureKind(g)
-		i, ok := at[kind]
-		if !ok {
-			at[kind] = len(list)
-			list = append(list, g)
-			continue
-		}
-		list[i] = &volleyv1.FailureGroup{
-			Count: list[i].Count + g.Count, StatusReason: g.StatusReason, Reason: list[i].Reason, ExitCode: list[i].ExitCode, Examples: list[i].Examples,
-		}
-	}
-	return list
-}
-
-// sortFailureRows sorts the largest groups first, but secondary failures last: fifty stopped tasks or ranks
-// must not hide the one that failed.
-func sortFailureRows(j *volleyv1.Job, rows []*lineGroup) {
-	place := func(g *lineGroup) int {
-		switch {
-		case IsSecondaryFailure(j, g.failures.GetStatusReason()):
-			return 2
-		case g.unread:
-			return 1
-		}
-		return 0
-	}
-	slices.SortStableFunc(rows, func(a, b *lineGroup) int {
-		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(b.failures.GetCount(), a.failures.GetCount()))
-	})
-}
-
-// IsSecondaryFailure reports whether a task with that status reason failed only because the job was stopped
-// or another rank failed.
-func IsSecondaryFailure(j *volleyv1.Job, statusReason string) bool {
-	return j.GetCancelled() && statusReason == j.GetStatusReason() || j.GetMultiNode() && isStoppedRank(statusReason)
-}
-
-// isStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
-func isStoppedRank(statusReason string) bool { return strings.HasPrefix(statusReason, "Stopped: ") }
 
 // Ranking writes the best tasks with their parameters.
 func Ranking(w io.Writer, r Report) error {
@@ -475,11 +442,6 @@ func rankingFooter(r Report) string {
 		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, noun), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
 	}
 	return text
-}
-
-// FailureKind describes what the failures of a group have in common.
-func FailureKind(g *volleyv1.FailureGroup) string {
-	return FailureText(g.ExitCode, g.Reason, g.StatusReason)
 }
 
 // IsDefaultReason reports whether a status reason adds nothing to the exit code.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package progress
+package failure
 
 import (
 	"slices"
@@ -26,52 +26,53 @@ const varies = "*"
 // The zero value is empty.
 type LastLines struct {
 	// patterns has a group for each different line. Those of one element have the same fixed parts.
-	patterns [][]*lineGroup
+	patterns [][]*Group
 	// byPattern has indexes of patterns.
 	byPattern map[lineKey]int
-	byLine    map[lineKey]*lineGroup
-	// added counts the tasks of each FailureKind.
+	byLine    map[lineKey]*Group
+	// added counts the tasks of each Kind.
 	added map[string]uint64
 }
 
-// lineKey has a FailureKind, and a line or its fixed parts.
+// lineKey has a Kind, and a line or its fixed parts.
 type lineKey struct{ kind, text string }
 
-// lineGroup is one row of the table of failures.
-type lineGroup struct {
-	// failures has the count, the first task as its example, and its reasons.
-	failures *volleyv1.FailureGroup
-	// kind says how they failed.
-	kind string
+// Group is one row of the table of failures.
+type Group struct {
+	// Tasks has the count, the tasks that were added as its examples, and the reasons of the first.
+	Tasks *volleyv1.FailureGroup
+	// Kind says how they failed.
+	Kind string
 	// parts are the pieces of the line, fixed and varying ones in turn.
 	parts []string
-	// unread is set for tasks whose output was not read, beside some of their kind whose output was.
-	unread bool
+	// Unread is set for tasks whose output was not read, beside some of their kind whose output was.
+	Unread bool
 }
 
 // Add counts a failed task that has an attempt. line is its LastLine.
 func (l *LastLines) Add(task *volleyv1.Child, line string) {
 	last := task.GetAttempts()[len(task.GetAttempts())-1]
 	g := &volleyv1.FailureGroup{Count: 1, StatusReason: last.GetStatusReason(), Reason: last.GetReason(), ExitCode: last.ExitCode, Examples: []uint64{task.GetIndex()}}
-	l.addGroup(g, FailureKind(g), line)
+	l.addGroup(g, Kind(g), line)
 }
 
 func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
 	if l.byLine == nil {
-		l.byPattern, l.byLine, l.added = map[lineKey]int{}, map[lineKey]*lineGroup{}, map[string]uint64{}
+		l.byPattern, l.byLine, l.added = map[lineKey]int{}, map[lineKey]*Group{}, map[string]uint64{}
 	}
 	l.added[kind] += tasks.GetCount()
 	if g := l.byLine[lineKey{kind, line}]; g != nil {
-		g.failures.Count += tasks.GetCount()
+		g.Tasks.Count += tasks.GetCount()
+		g.Tasks.Examples = append(g.Tasks.Examples, tasks.GetExamples()...)
 		return
 	}
-	parts, fixed := splitVarying(render.Clean(line))
+	parts, fixed := SplitVarying(render.Clean(line))
 	at, seen := l.byPattern[lineKey{kind, fixed}]
 	if !seen {
 		at = len(l.patterns)
 		l.byPattern[lineKey{kind, fixed}], l.patterns = at, append(l.patterns, nil)
 	}
-	g := &lineGroup{kind: kind, parts: parts, failures: proto.CloneOf(tasks)}
+	g := &Group{Kind: kind, parts: parts, Tasks: proto.CloneOf(tasks)}
 	l.byLine[lineKey{kind, line}], l.patterns[at] = g, append(l.patterns[at], g)
 }
 
@@ -79,7 +80,7 @@ func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
 func (l *LastLines) Len() int { return len(l.patterns) }
 
 // mergedGroups returns the rows for all lines.
-func (l *LastLines) mergedGroups() (rows []*lineGroup) {
+func (l *LastLines) mergedGroups() (rows []*Group) {
 	for _, lines := range l.patterns {
 		rows = append(rows, mergeLines(lines, codeParts(lines))...)
 	}
@@ -88,12 +89,12 @@ func (l *LastLines) mergedGroups() (rows []*lineGroup) {
 
 // codeParts returns the indexes of the parts that keep lines of one pattern apart: whole numbers, those with
 // the fewest values first, as long as they make few rows.
-func codeParts(lines []*lineGroup) (codes []int) {
+func codeParts(lines []*Group) (codes []int) {
 	// Up to fewRows are always shown, and up to mostRows if the values repeat: two rows for three tasks.
 	const fewRows, mostRows = 2, 6
 	var tasks uint64
 	for _, g := range lines {
-		tasks += g.failures.GetCount()
+		tasks += g.Tasks.GetCount()
 	}
 	limit := int(min(max(tasks*2/3, fewRows), mostRows))
 	countRows := func(parts ...int) int {
@@ -106,7 +107,7 @@ func codeParts(lines []*lineGroup) (codes []int) {
 	var numbers []int
 	values := map[int]int{}
 	for i := 1; i < len(lines[0].parts); i += 2 {
-		if !slices.ContainsFunc(lines, func(g *lineGroup) bool { return strings.Trim(g.parts[i], "-0123456789") != "" }) {
+		if !slices.ContainsFunc(lines, func(g *Group) bool { return strings.Trim(g.parts[i], "-0123456789") != "" }) {
 			numbers, values[i] = append(numbers, i), countRows(i)
 		}
 	}
@@ -120,13 +121,13 @@ func codeParts(lines []*lineGroup) (codes []int) {
 }
 
 // mergeLines makes one row of those lines of a pattern that agree in the parts with the indexes codes.
-func mergeLines(lines []*lineGroup, codes []int) (rows []*lineGroup) {
-	byCodes := map[string]*lineGroup{}
+func mergeLines(lines []*Group, codes []int) (rows []*Group) {
+	byCodes := map[string]*Group{}
 	for _, g := range lines {
 		key := g.joinParts(codes)
 		row := byCodes[key]
 		if row == nil {
-			row = &lineGroup{kind: g.kind, parts: slices.Clone(g.parts), failures: proto.CloneOf(g.failures)}
+			row = &Group{Kind: g.Kind, parts: slices.Clone(g.parts), Tasks: proto.CloneOf(g.Tasks)}
 			byCodes[key], rows = row, append(rows, row)
 			continue
 		}
@@ -135,12 +136,13 @@ func mergeLines(lines []*lineGroup, codes []int) (rows []*lineGroup) {
 				row.parts[i] = varies
 			}
 		}
-		row.failures.Count += g.failures.GetCount()
+		row.Tasks.Count += g.Tasks.GetCount()
+		row.Tasks.Examples = append(row.Tasks.Examples, g.Tasks.GetExamples()...)
 	}
 	return rows
 }
 
-func (g *lineGroup) joinParts(indexes []int) string {
+func (g *Group) joinParts(indexes []int) string {
 	var b strings.Builder
 	for _, i := range indexes {
 		b.WriteString(g.parts[i] + "\n")
@@ -148,8 +150,8 @@ func (g *lineGroup) joinParts(indexes []int) string {
 	return b.String()
 }
 
-// splitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
-func splitVarying(line string) (parts []string, key string) {
+// SplitVarying cuts a line into fixed and varying parts in turn. Lines with the same key have the same fixed ones.
+func SplitVarying(line string) (parts []string, key string) {
 	var fixed strings.Builder
 	at := 0
 	for _, m := range varyingPart.FindAllStringIndex(line, -1) {
@@ -163,12 +165,19 @@ func splitVarying(line string) (parts []string, key string) {
 	return append(parts, line[at:]), fixed.String() + line[at:]
 }
 
-// split divides groups, of which no two have the same FailureKind, by the lines of their tasks. Shards of a
+// Groups divides the failures of a job by the lines of their tasks, the most telling first.
+func (l *LastLines) Groups(job *volleyv1.Job, failures []*volleyv1.FailureGroup) []*Group {
+	groups := l.split(MergeKinds(failures))
+	sortFailureRows(job, groups)
+	return groups
+}
+
+// split divides groups, of which no two have the same Kind, by the lines of their tasks. Shards of a
 // map, whose reasons name their records, are merged by the error of the first.
-func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
-	byKind := map[string][]*lineGroup{}
+func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*Group) {
+	byKind := map[string][]*Group{}
 	for _, g := range l.mergedGroups() {
-		byKind[g.kind] = append(byKind[g.kind], g)
+		byKind[g.Kind] = append(byKind[g.Kind], g)
 	}
 	var shards LastLines
 	for _, g := range groups {
@@ -176,30 +185,30 @@ func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*lineGroup) {
 			shards.addGroup(g, "records failed", line)
 			continue
 		}
-		kind := FailureKind(g)
+		kind := Kind(g)
 		read := byKind[kind]
-		if !slices.ContainsFunc(read, func(g *lineGroup) bool { return g.line() != "" }) {
-			rows = append(rows, &lineGroup{failures: g, kind: kind})
+		if !slices.ContainsFunc(read, func(g *Group) bool { return g.Line() != "" }) {
+			rows = append(rows, &Group{Tasks: g, Kind: kind})
 			continue
 		}
 		rows = append(rows, read...)
 		if added := l.added[kind]; added < g.GetCount() {
 			rest := &volleyv1.FailureGroup{Count: g.GetCount() - added, StatusReason: g.GetStatusReason()}
-			rows = append(rows, &lineGroup{failures: rest, kind: kind, unread: true})
+			rows = append(rows, &Group{Tasks: rest, Kind: kind, Unread: true})
 		}
 	}
 	for _, g := range shards.mergedGroups() {
-		if g.failures.GetCount() == 1 { // then there is room to name its records
-			g = &lineGroup{failures: g.failures, kind: FailureKind(g.failures)}
+		if g.Tasks.GetCount() == 1 { // then there is room to name its records
+			g = &Group{Tasks: g.Tasks, Kind: Kind(g.Tasks)}
 		}
 		rows = append(rows, g)
 	}
 	return rows
 }
 
-// line returns the line that the tasks have in common. One that is too long for the table loses the
+// Line returns the line that the tasks have in common. One that is too long for the table loses the
 // directories of its paths, and then its end.
-func (g *lineGroup) line() string {
+func (g *Group) Line() string {
 	const most = 100 // cells
 	line := strings.Join(g.parts, "")
 	if render.Width(line) <= most {
@@ -213,17 +222,4 @@ func (g *lineGroup) line() string {
 		short.WriteString(part)
 	}
 	return render.Truncate(short.String(), most)
-}
-
-// reasonLines returns the cell of the group in the table of failures, line by line.
-func (g *lineGroup) reasonLines() []string {
-	// Wrap rather than truncate: a reason ends with the remedy.
-	lines := wrapReason(g.kind)
-	switch line := g.line(); {
-	case g.unread:
-		lines[len(lines)-1] += " (output not read)"
-	case !strings.Contains(g.kind, line):
-		lines[len(lines)-1] += ": " + line
-	}
-	return lines
 }

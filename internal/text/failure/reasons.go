@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package failure
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Kind describes what the failures of a group have in common.
+func Kind(g *volleyv1.FailureGroup) string {
+	return render.Clean(why.Full(g.ExitCode, g.Reason, g.StatusReason))
+}
+
+// MergeKinds merges groups with the same text.
+func MergeKinds(groups []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
+	var list []*volleyv1.FailureGroup
+	at := map[string]int{}
+	for _, g := range groups {
+		kind := Kind(g)
+		i, ok := at[kind]
+		if !ok {
+			at[kind] = len(list)
+			list = append(list, g)
+			continue
+		}
+		list[i] = &volleyv1.FailureGroup{
+			Count: list[i].Count + g.Count, StatusReason: g.StatusReason, Reason: list[i].Reason, ExitCode: list[i].ExitCode, Examples: list[i].Examples,
+		}
+	}
+	return list
+}
+
+// sortFailureRows sorts the largest groups first, but secondary failures last: fifty stopped tasks or ranks
+// must not hide the one that failed.
+func sortFailureRows(j *volleyv1.Job, rows []*Group) {
+	place := func(g *Group) int {
+		switch {
+		case IsSecondary(j, g.Tasks.GetStatusReason()):
+			return 2
+		case g.Unread:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(rows, func(a, b *Group) int {
+		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(b.Tasks.GetCount(), a.Tasks.GetCount()))
+	})
+}
+
+// IsSecondary reports whether a task with that status reason failed only because the job was stopped
+// or another rank failed.
+func IsSecondary(j *volleyv1.Job, statusReason string) bool {
+	return j.GetCancelled() && statusReason == j.GetStatusReason() || j.GetMultiNode() && IsStoppedRank(statusReason)
+}
+
+// IsStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
+func IsStoppedRank(statusReason string) bool { return strings.HasPrefix(statusReason, "Stopped: ") }
+
+// failedRemark matches a worker's reason for a shard with failed records, up to the error of the first.
+var failedRemark = lazyregexp.New(`(^|; )\d+ of \d+ records failed: (.*? \(exit code|.*? \()`)
+
+// FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
+// names none.
+func FirstRecordError(reason string) (string, bool) {
+	if !strings.Contains(reason, " records failed: ") {
+		return "", false
+	}
+	at := failedRemark.FindStringIndex(reason)
+	if at == nil {
+		return "", false
+	}
+	message, depth := reason[strings.LastIndexByte(reason[:at[1]], '(')+1:], 1
+	for i, r := range message {
+		switch r {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth == 0 {
+			return message[:i], true
+		}
+	}
+	return message, true // it was cut short
+}
