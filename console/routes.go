@@ -5,6 +5,11 @@ package console
 // addRoutes registers every address below the console's secret path.
 func (s *Server) addRoutes() {
 	// Jobs.
+	s.handlePage("jobs", readJobList)
+	s.handlePage("jobs/{job}", readJob)
+	s.handleAction("jobs/{job}/cancel", cancelJob)
+	s.handleAction("jobs/{job}/terminate", terminateJob)
+	s.handleAction("jobs/{job}/rerun", rerunJob)
 
 	// Results and tasks.
 	s.handlePage("jobs/{job}/sweep", readSweep)

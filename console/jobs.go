@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type jobListPage struct {
+	*request
+	Jobs []*volleyv1.Job
+	// Sort is the name of a time; Since and Until are as a browser's date fields take them.
+	Sort, Since, Until string
+	NextToken          string
+}
+
+const dateFieldLayout = "2006-01-02T15:04"
+
+func readJobList(r *request) (*page, error) {
+	p := &jobListPage{request: r, Sort: cmp.Or(strings.ToLower(r.Query("sort")), "submitted")}
+	req := &volleyv1.ListJobsRequest{
+		Search: strings.Trim(r.Query("name"), "*"), User: r.Query("user"), Queue: r.Query("queue"), LabelOrTag: r.Query("label"),
+		Ascending: r.Query("order") == "ascending", PageSize: pagedRows, PageToken: r.Query("after"),
+	}
+	err := cmp.Or(p.parseChoices(req), p.parseTime("since", &req.Since, &p.Since), p.parseTime("until", &req.Until, &p.Until), p.parsePeriod(req))
+	if err != nil {
+		return nil, err
+	}
+	p.Jobs, err = listJobPage(r, req)
+	p.NextToken = req.GetPageToken()
+	return &page{Template: "jobs.html", Title: r.T("Jobs"), Data: p}, err
+}
+
+func (p *jobListPage) parseChoices(req *volleyv1.ListJobsRequest) error {
+	var isKnown bool
+	req.States, isKnown = map[string][]volleyv1.JobState{
+		"":          nil,
+		"waiting":   {volleyv1.JobState_JOB_STATE_SUBMITTED, volleyv1.JobState_JOB_STATE_PENDING, volleyv1.JobState_JOB_STATE_RUNNABLE},
+		"running":   {volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING},
+		"succeeded": {volleyv1.JobState_JOB_STATE_SUCCEEDED},
+		"failed":    {volleyv1.JobState_JOB_STATE_FAILED},
+	}[p.State()]
+	if !isKnown {
+		return p.invalid("%q is not one of: %s.", p.State(), "waiting, running, succeeded, failed")
+	}
+	req.Sort, isKnown = map[string]volleyv1.JobSort{
+		"submitted": volleyv1.JobSort_JOB_SORT_CREATED, "started": volleyv1.JobSort_JOB_SORT_STARTED, "ended": volleyv1.JobSort_JOB_SORT_STOPPED,
+	}[p.Sort]
+	if !isKnown {
+		return p.invalid("%q is not one of: %s.", p.Sort, "submitted, started, ended")
+	}
+	return nil
+}
+
+// parseTime reads a parameter in the console's time zone, as Unix milliseconds and for its date field.
+func (p *jobListPage) parseTime(name string, millis *int64, field *string) error {
+	if p.Query(name) == "" {
+		return nil
+	}
+	for _, layout := range []string{dateFieldLayout, time.DateOnly, time.DateTime, time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, p.Query(name), time.Local); err == nil {
+			*millis, *field = max(t.UnixMilli(), 1), t.Local().Format(dateFieldLayout)
+			return nil
+		}
+	}
+	return p.invalid("%q is not a time such as 2026-03-31T09:00.", p.Query(name))
+}
+
+func (p *jobListPage) parsePeriod(req *volleyv1.ListJobsRequest) error {
+	const maxHours = 1_000_000
+	hours, err := parseIndex(p.request, p.Query("hours"))
+	if hours > 0 {
+		req.Since = max(req.GetSince(), time.Now().Add(-time.Duration(min(hours, maxHours))*time.Hour).UnixMilli())
+	}
+	return err
+}
+
+func (p *jobListPage) State() string { return strings.ToLower(p.Query("state")) }
+
+func (*jobListPage) TimeZone() string { return time.Now().Format("MST") }
+
+func (p *jobListPage) IsFiltered() bool {
+	return slices.ContainsFunc([]string{"name", "state", "user", "queue", "label", "hours", "since", "until"}, func(name string) bool { return p.Query(name) != "" })
+}
+
+// SortedBy returns the address of the list sorted by a time, or reversed if it is sorted so.
+func (p *jobListPage) SortedBy(name string) string {
+	order := ""
+	if name == p.Sort && p.Query("order") != "ascending" {
+		order = "ascending"
+	}
+	return p.With("sort", name, "order", order, "after", "")
+}
