@@ -85,6 +85,9 @@ type Config struct {
 
 	// Own are the jobs of this command, whose tasks end with it. Needs Supervisor. Nil: all jobs.
 	Own *OwnJobs
+	// JoinableAfter is for an owner that expects to close sooner. Until then other processes wait for the directory,
+	// rather than join a coordinator that is about to stop. They give up after ten seconds. Default: they join at once.
+	JoinableAfter time.Duration
 	// FireSchedules lets schedules fire while this process owns the directory.
 	FireSchedules bool
 

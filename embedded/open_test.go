@@ -270,3 +270,28 @@ func TestOpenFails(t *testing.T) {
 		t.Errorf("open endpoint: %v", err)
 	}
 }
+
+func TestJoinableAfter(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	brief, err := Open(t.Context(), Config{Dir: dir, JoinableAfter: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := join(t.Context(), directory(dir), Config{}, true); !isTransient(err) {
+		t.Errorf("joining too early: %v", err)
+	}
+	if err := brief.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, wantOwner := range []bool{true, false} {
+		in, err := Open(t.Context(), Config{Dir: dir, JoinableAfter: time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = in.Close() })
+		if in.IsOwner() != wantOwner {
+			t.Errorf("IsOwner() = %v", !wantOwner)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,8 @@ type owner struct {
 	done chan struct{}
 	// listen is Config.Listen. If it is set, other workers may join.
 	listen string
+	// publishing may still write the endpoint.
+	publishing sync.WaitGroup
 
 	onUndelivered func(*volleyv1.ReceiverStatus)
 }
@@ -94,11 +97,25 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	if agent != nil {
 		in.worker = startWorker(agent, in.fail)
 	}
+	if c.JoinableAfter > 0 {
+		in.owner.publishEndpointAfter(c.JoinableAfter, d, ep)
+		return in, nil
+	}
 	// Write the endpoint last, so that a process that reads it finds everything ready.
 	if err := d.writeEndpoint(ep); err != nil {
 		return nil, errors.Join(err, in.Close())
 	}
 	return in, nil
+}
+
+func (o *owner) publishEndpointAfter(delay time.Duration, d directory, ep *endpoint) {
+	o.publishing.Go(func() {
+		select {
+		case <-time.After(delay):
+			_ = d.writeEndpoint(ep) // without it, others report an owner that does not answer
+		case <-o.done:
+		}
+	})
 }
 
 // watch reports an error that has ended the coordinator.
@@ -131,6 +148,7 @@ func (o *owner) flushNotifications() {
 // tasksGoOn it leaves the owners of files alone, because root's tasks still use them.
 func (o *owner) close(d directory, tasksGoOn bool) error {
 	close(o.done)
+	o.publishing.Wait()
 	if o.lock.Check() != nil { // the files are the next owner's
 		return errors.Join(o.srv.Close(), o.lock.Release())
 	}

@@ -336,7 +336,7 @@ func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, err
 	stored := storedLogs(a.getenv, "")
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, StoredLogs: stored, OpenWorkerStore: stored.OpenStore, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.givenJobs(),
-		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
+		Dir: dir, JoinableAfter: n.joinableAfter, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
 		OnOwnerSilent: func(owner dirlock.Holder, left time.Duration) {
 			fmt.Fprintf(a.err, "%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)\n", dir, owner, render.Duration(left.Round(time.Second)))
 		},

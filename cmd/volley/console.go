@@ -54,7 +54,7 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 		return err
 	}
 	defer listener.Close()
-	s, err := a.openSession(ctx, sessionOptions{})
+	s, err := a.openSession(ctx, sessionOptions{joinableAfter: longRequest})
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,14 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/console"
 )
+
+// longRequest is how long other commands wait for the console to leave a directory. Then they join it, as during a download.
+const longRequest = 3 * time.Second
 
 // A folderConnector keeps a .volley directory open only while the console answers a request, as `volley ls` would.
 // So other commands can own the directory in between.
@@ -48,7 +52,7 @@ func (f *folderConnector) acquire(ctx context.Context) (*folderSession, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.current == nil {
-		s, err := f.app.openEmbedded(ctx, sessionOptions{})
+		s, err := f.app.openEmbedded(ctx, sessionOptions{joinableAfter: longRequest})
 		if err != nil {
 			return nil, err
 		}

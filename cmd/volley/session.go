@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -40,6 +41,8 @@ type sessionOptions struct {
 	// allowTemp uses a temporary directory if there is none: a dry run needs the coordinator's
 	// checks, but must leave no state behind.
 	allowTemp bool
+	// joinableAfter is embedded.Config.JoinableAfter.
+	joinableAfter time.Duration
 	// worker runs tasks.
 	worker   bool
 	capacity *volleyv1.Resources
