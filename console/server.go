@@ -29,6 +29,8 @@ const (
 	updateHeader = "Volley-Update"
 	readTimeout  = 30 * time.Second
 	maxFormBytes = 64 << 10
+	// readAttempts outlasts a few short commands that own a folder one after the other.
+	readAttempts = 5
 	// maxNoticeWidth keeps an escaped notice within the size of a cookie.
 	maxNoticeWidth = 300
 )
@@ -177,13 +179,12 @@ func (s *Server) readShared(r *request, read func() error) (time.Duration, error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
-	begin := time.Now()
-	err := s.withSession(r, read)
-	if client.Kind(err) == client.Unreachable { // a folder may have a new owner
-		begin = time.Now()
-		err = s.withSession(r, read)
+	for attempt := 1; ; attempt++ {
+		begin := time.Now()
+		if err := s.withSession(r, read); client.Kind(err) != client.Unreachable || attempt == readAttempts {
+			return time.Since(begin), err
+		}
 	}
-	return time.Since(begin), err
 }
 
 func (s *Server) readPage(r *request, read pageFunc, notice string) response {
