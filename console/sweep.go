@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	maxSweepTasks = 1000
-	// maxRanked is the length of the ranking. Its tasks get curves, as do so many more that run.
+	maxSweepTasks  = 1000
+	maxCurves      = 64
 	maxRanked      = 25
 	maxCurveValues = 150
 	// maxSweepMarks bounds the dots and lines of scatter plots and parallel coordinates together.
@@ -168,19 +168,18 @@ func (p *sweepPage) OtherMetrics() fieldNames {
 }
 
 // drawCharts draws the best trials, running ones, and of too many others every nth.
-func (p *sweepPage) drawCharts() (err error) {
-	sweep, curves := plot.Sweep{Metric: p.Metric, Params: p.Params}, 0
+func (p *sweepPage) drawCharts() error {
+	curves, err := p.readCurves()
+	if err != nil {
+		return err
+	}
+	sweep := plot.Sweep{Metric: p.Metric, Params: p.Params}
 	stride := 1 + len(p.Trials)*(len(p.Params)+1)/maxSweepMarks
 	for i, t := range p.Trials {
-		trial := plot.Trial{Params: p.Params.Cells(t.Params), Value: t.Value, Unfinished: t.tier() > 0, Link: taskAddress(p.Job, t.Index)}
-		if i < maxRanked || len(p.Trials) <= 2*maxRanked || t.State == "RUNNING" && curves < 2*maxRanked {
-			curves++
-			if trial.Curve, err = p.readCurve(t.Index); err != nil {
-				return err
-			}
-		} else if i%stride != 0 {
+		if i >= maxRanked && i%stride != 0 && curves[t.Index] == nil {
 			continue
 		}
+		trial := plot.Trial{Params: p.Params.Cells(t.Params), Value: t.Value, Unfinished: t.tier() > 0, Curve: curves[t.Index], Link: taskAddress(p.Job, t.Index)}
 		sweep.Trials = append(sweep.Trials, trial)
 	}
 	p.Drawn = len(sweep.Trials)
@@ -195,16 +194,26 @@ func (p *sweepPage) drawCharts() (err error) {
 	return nil
 }
 
-func (p *sweepPage) readCurve(index uint64) (curve []plot.Point, _ error) {
-	for h, err := range p.client.Histories(p.Context(), &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(p.Job, index).String(), MaxValues: maxCurveValues}) {
-		if err != nil {
-			return nil, err
+// readCurves returns, by index, those of all tasks of a small sweep, or else of the best and some that run.
+func (p *sweepPage) readCurves() (map[uint64][]plot.Point, error) {
+	requests := []*volleyv1.ListHistoriesRequest{{JobId: p.Job.GetId(), Limit: maxCurves}}
+	if len(p.Trials) > maxCurves {
+		requests[0].RunningOnly, requests[0].Limit = true, maxCurves-maxRanked
+		for _, t := range p.Ranking {
+			requests = append(requests, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(p.Job, t.Index).String()})
 		}
-		for _, series := range h.GetSeries() {
-			if series.GetName() == p.Metric {
-				curve = pointsOfSeries(series)
+	}
+	curves := map[uint64][]plot.Point{}
+	for _, req := range requests {
+		req.MaxValues = maxCurveValues
+		for h, err := range p.client.Histories(p.Context(), req) {
+			if err != nil {
+				return nil, err
+			}
+			if i := slices.IndexFunc(h.GetSeries(), func(s *volleyv1.MetricSeries) bool { return s.GetName() == p.Metric }); i >= 0 {
+				curves[h.GetTask().GetIndex()] = pointsOfSeries(h.GetSeries()[i])
 			}
 		}
 	}
-	return curve, nil
+	return curves, nil
 }

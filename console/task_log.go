@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/charmbracelet/x/ansi"
 
@@ -22,11 +23,14 @@ const (
 	logChunk       = 64 << 10
 	logSearchChunk = 2 << 20
 	maxLogRead     = 512 << 10
-	maxLogSearched = 128 << 20
+	minLogSearched = 8 << 20
 	maxLogHTML     = 48 << 10
 	maxLogLine     = 2000
 	maxLogSearch   = 200
 )
+
+// logSearchTime is how long a search goes on past minLogSearched. A link continues it.
+const logSearchTime = 3 * time.Second
 
 // A logPane has the lines of one stream from byte Start to End, or those of them that match a search.
 type logPane struct {
@@ -97,11 +101,11 @@ func (l logReader) readBackwards(p *logPane) error {
 		return err
 	}
 	p.End = min(cmp.Or(int64(end), p.Size), p.Size)
-	chunk, most := int64(logChunk), int64(maxLogRead)
+	chunk, budget, until := int64(logChunk), int64(maxLogRead), time.Time{}
 	if l.search != "" {
-		chunk, most = logSearchChunk, maxLogSearched
+		chunk, budget, until = logSearchChunk, minLogSearched, time.Now().Add(logSearchTime)
 	}
-	for p.Start = p.End; p.Start > 0 && p.End-p.Start < most && p.htmlBytes < maxLogHTML; {
+	for p.Start = p.End; p.Start > 0 && (p.End-p.Start < budget || time.Now().Before(until)) && p.htmlBytes < maxLogHTML; {
 		offset := max(0, p.Start-chunk)
 		excerpt, err := l.readExcerpt(&volleyv1.LogQuery{Stream: logStreamOf(p.Name), Offset: offset, Length: p.Start - offset})
 		if err != nil {

@@ -86,11 +86,14 @@ func numberAxis(name string, values []float64) axis {
 	return a
 }
 
-// outlierFreeAxis leaves out values that are far beyond most, so that a diverged trial does not flatten the others.
-func outlierFreeAxis(name string, values []float64) axis {
-	sorted := slices.SortedFunc(slices.Values(values), func(a, b float64) int { return cmp.Compare(math.Abs(a), math.Abs(b)) })
-	limit := 1000 * math.Abs(sorted[len(sorted)*3/4])
-	return numberAxis(name, slices.DeleteFunc(sorted, func(v float64) bool { return limit > 0 && math.Abs(v) > limit }))
+// outlierFreeAxis leaves out values beyond factor times the largest of the usual ones, which are among them. So a
+// diverged trial does not flatten the others.
+func outlierFreeAxis(name string, values, usual []float64, factor float64) axis {
+	limit := 0.0
+	for _, v := range usual {
+		limit = max(limit, factor*math.Abs(v))
+	}
+	return numberAxis(name, slices.DeleteFunc(slices.Clone(values), func(v float64) bool { return limit > 0 && math.Abs(v) > limit }))
 }
 
 // timeAxis takes Unix milliseconds, and has at most four ticks at round local times.

@@ -4,6 +4,7 @@ package plot
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -31,8 +32,11 @@ func percentOf(a axis, v float64) float64 {
 }
 
 func placePoints(x, y axis, points ...Point) (placed []Point) {
-	for _, p := range points {
-		if isFinite(p.Y) {
+	isInside := func(p Point) bool { return p.Y >= y.low && p.Y <= y.high }
+	for i, p := range points {
+		if len(points) > 1 && !slices.ContainsFunc(points[max(0, i-1):min(i+2, len(points))], isInside) {
+			p.Y = math.NaN() // a line along the edge would look like a plateau
+		} else if isFinite(p.Y) {
 			p = Point{percentOf(x, p.X), 100 - percentOf(y, p.Y)}
 		}
 		placed = append(placed, p)
@@ -132,6 +136,9 @@ func InlineTime(name string, format func(float64) string, lines ...Line) Chart {
 	if len(times) == 0 {
 		return Chart{Name: name}
 	}
+	for _, p := range lines[0].Points { // gaps too, so that charts of the same samples line up
+		times = append(times, p.X)
+	}
 	y := linearAxis(name, append(values, 0, 1))
 	for i, t := range y.ticks {
 		y.ticks[i].label = format(t.value)
@@ -160,7 +167,7 @@ func InlineSweep(s Sweep) (curves, parallel Chart, scatters []Chart) {
 	if len(values) == 0 {
 		return inlineCurves(s), parallel, nil
 	}
-	params, metric := varyingParams(s), dimension{outlierFreeAxis(s.Metric, values), values}
+	params, metric := varyingParams(s), dimension{outlierFreeAxis(s.Metric, values, values[:len(values)-len(values)/4], 100), values}
 	for _, param := range params {
 		var c inlineCanvas
 		c.drawAxes(param.axis, metric.axis)
@@ -176,16 +183,17 @@ func InlineSweep(s Sweep) (curves, parallel Chart, scatters []Chart) {
 }
 
 func inlineCurves(s Sweep) Chart {
-	var all Line
+	var curves []Line
 	for _, t := range s.Trials {
-		all.Points = append(all.Points, t.Curve...)
+		curves = append(curves, Line{Points: t.Curve})
 	}
-	steps, values := finiteCoordinates(all)
+	steps, values := finiteCoordinates(curves...)
+	_, usual := finiteCoordinates(curves[:len(curves)-len(curves)/4]...)
 	if len(steps) == 0 {
 		return Chart{}
 	}
 	var c inlineCanvas
-	x, y := linearAxis("", steps), outlierFreeAxis("", values)
+	x, y := linearAxis("", steps), outlierFreeAxis("", values, usual, 3)
 	c.drawAxes(x, y)
 	c.drawTrials(s, func(i int) []Point { return placePoints(x, y, s.Trials[i].Curve...) })
 	return c.toChart(s.Metric)
