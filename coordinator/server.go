@@ -33,6 +33,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
+	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/internal/workerstore"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -313,7 +314,13 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
 	judge := &earlystop.Judge{Engine: s.engine, Outputs: jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil), Live: s.dispatch.Histories(), Log: c.Logger}
 	s.running.Go(func() { judge.Run(run) })
-	s.running.Go(func() { s.api.TaskUsage().Run(run, s.engine, s.dispatch) })
+	s.api.TaskUsage().Path = filepath.Join(c.DataDir, taskusage.FileName)
+	s.running.Go(func() {
+		s.api.TaskUsage().Run(run, s.engine, s.dispatch)
+		if err := s.api.TaskUsage().Save(); err != nil {
+			c.Logger.Warn("the usage of tasks could not be saved", "error", err)
+		}
+	})
 	s.running.Go(func() { workerstore.CollectLoop(run, s.workerStore) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {

@@ -34,9 +34,11 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 	ctx := stream.Context()
 	var job uint64
 	var spec *volleyv1.JobSpec
+	var created int64
 	var scan historyScan
 	err := request.ViewJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 		job, spec, scan = j.ID, j.Spec, historyScan{end: j.Size, runningOnly: req.GetRunningOnly()}
+		created = j.Created
 		if task != nil {
 			scan.next, scan.end = *task, *task+1
 		}
@@ -45,7 +47,7 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 		if scan.end-scan.next != 1 {
 			return request.Invalid("usage_of_attempt is for one task: name it, as in %d:0", job)
 		}
-		return stream.Send(&volleyv1.ListHistoriesResponse{Usage: s.usage.Samples(taskusage.Key{Job: job, Index: scan.next, Attempt: attempt})})
+		return stream.Send(&volleyv1.ListHistoriesResponse{Usage: s.usage.Samples(taskusage.Key{Job: job, Index: scan.next, Attempt: attempt, Created: created})})
 	}
 	if err != nil || spec.GetSpace().GetMap() != nil {
 		return err

@@ -198,7 +198,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/internal/taskusage",
-		allow:  []string{"proto", "coordinator/dispatch", "coordinator/state", "coordinator/internal/request"},
+		allow:  []string{"proto", "internal", "coordinator/dispatch", "coordinator/state", "coordinator/internal/request"},
 		reason: "joins the samples of workers with the attempts that the state knows",
 	},
 	{
@@ -353,7 +353,7 @@ var layers = []layer{
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
-			"coordinator/internal/earlystop", "coordinator/internal/jobresults",
+			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",

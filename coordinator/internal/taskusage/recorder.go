@@ -25,11 +25,17 @@ const (
 type Key struct {
 	Job, Index uint64
 	Attempt    uint32
+	// Created is that of the job: after a restore from a backup, its number may have been used before.
+	Created int64
 }
 
 // Recorder has the usage of recent attempts. The zero value is ready.
 type Recorder struct {
-	mu sync.Mutex
+	// Path is the file that keeps it between runs. It is read on first use.
+	Path string
+
+	mu         sync.Mutex
+	hasChanged bool
 	// A full newer generation replaces the older. Attempts that still run move on to the next.
 	newer, older map[Key]*series
 }
@@ -67,7 +73,7 @@ func listRunning(st *state.State) (running []runningAttempt) {
 	for _, w := range st.Workers() {
 		for _, lease := range w.Leases() {
 			for t := range st.TasksOf(st.Lease(lease)) {
-				a := runningAttempt{Key: Key{t.Job.ID, t.Index, t.Lease.Attempt}, worker: w.Num, lease: lease}
+				a := runningAttempt{Key: Key{t.Job.ID, t.Index, t.Lease.Attempt, t.Job.Created}, worker: w.Num, lease: lease}
 				for _, place := range t.Devices {
 					if t.Need.Share == state.WholeDevice {
 						a.devices = append(a.devices, w.Devices()[place].Info.GetUuid())
@@ -90,12 +96,12 @@ func measureAttempt(workers *dispatch.Dispatcher, a runningAttempt, now time.Tim
 		devices := workers.Activity(a.worker).Devices
 		for _, uuid := range a.devices {
 			if d := devices[uuid]; d != nil {
-				m.gpu = orElse(m.gpu, 0) + float32(d.GetUtilizationMilli())/float32(1000*len(a.devices))
-				m.gpuMemory = orElse(m.gpuMemory, 0) + float32(d.GetMemoryUsedBytes())
+				m.GPU = orElse(m.GPU, 0) + float32(d.GetUtilizationMilli())/float32(1000*len(a.devices))
+				m.GPUMemory = orElse(m.GPUMemory, 0) + float32(d.GetMemoryUsedBytes())
 			}
 		}
 	}
-	return m, m.cpus >= 0 || m.memory >= 0 || m.gpu >= 0
+	return m, m.CPUs >= 0 || m.Memory >= 0 || m.GPU >= 0
 }
 
 func orNaN[N uint32 | int64](n *N) float32 {
@@ -108,9 +114,11 @@ func orNaN[N uint32 | int64](n *N) float32 {
 func (r *Recorder) addMeasurement(key Key, m sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.loadOnce()
+	r.hasChanged = true
 	if r.newer[key] == nil {
 		s := cmp.Or(r.older[key], &series{})
-		if r.newer == nil || len(r.newer) == maxAttempts {
+		if len(r.newer) >= maxAttempts {
 			r.older, r.newer = r.newer, map[Key]*series{}
 		}
 		r.newer[key] = s
@@ -118,12 +126,29 @@ func (r *Recorder) addMeasurement(key Key, m sample) {
 	r.newer[key].addMeasurement(m)
 }
 
+func (r *Recorder) loadOnce() {
+	if r.newer == nil {
+		r.newer, r.older = readGenerations(r.Path)
+	}
+}
+
+// Save writes the file, if there are new samples.
+func (r *Recorder) Save() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.hasChanged {
+		return nil
+	}
+	return writeGenerations(r.Path, r.newer, r.older)
+}
+
 // Samples returns those of an attempt, oldest first.
 func (r *Recorder) Samples(key Key) (samples []*volleyv1.UsageSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.loadOnce()
 	for _, s := range cmp.Or(r.newer[key], r.older[key], &series{}).samples {
-		samples = append(samples, &volleyv1.UsageSample{At: s.at, Cpus: s.cpus, MemoryBytes: s.memory, GpuUtilization: s.gpu, GpuMemoryBytes: s.gpuMemory})
+		samples = append(samples, &volleyv1.UsageSample{At: s.At, Cpus: s.CPUs, MemoryBytes: s.Memory, GpuUtilization: s.GPU, GpuMemoryBytes: s.GPUMemory})
 	}
 	return samples
 }

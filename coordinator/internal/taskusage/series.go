@@ -8,15 +8,15 @@ const maxSamples = 128
 
 // sample is a UsageSample.
 type sample struct {
-	at                           int64
-	cpus, memory, gpu, gpuMemory float32
+	At                           int64
+	CPUs, Memory, GPU, GPUMemory float32
 }
 
 // merge returns one sample for s, which stands for weight measurements, and a later measurement.
 func (s sample) merge(weight float32, later sample) sample {
 	mean := func(a, b float32) float32 { return (weight*orElse(a, b) + orElse(b, a)) / (weight + 1) }
 	peak := func(a, b float32) float32 { return max(orElse(a, b), orElse(b, a)) }
-	return sample{later.at, mean(s.cpus, later.cpus), peak(s.memory, later.memory), mean(s.gpu, later.gpu), peak(s.gpuMemory, later.gpuMemory)}
+	return sample{later.At, mean(s.CPUs, later.CPUs), peak(s.Memory, later.Memory), mean(s.GPU, later.GPU), peak(s.GPUMemory, later.GPUMemory)}
 }
 
 func orElse(v, ifNaN float32) float32 {
