@@ -26,7 +26,7 @@ func (fails instantTasks) Execute(t *worker.Task, result *worker.Result) {
 	t.MarkStarted()
 	*result = worker.Result{StartedAt: time.Now(), Duration: time.Microsecond}
 	if t.Attempt == 1 && fails(t.Index) {
-		result.ExitCode = 1
+		result.Outcome, result.ExitCode = volleyv1.Outcome_OUTCOME_FAILED, 1
 	}
 }
 
