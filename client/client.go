@@ -903,6 +903,11 @@ func (c *Client) Children(ctx context.Context, req *volleyv1.ListChildrenRequest
 	})
 }
 
+// SummarizeTasks counts the tasks of a job by index range, and picks some of them.
+func (c *Client) SummarizeTasks(ctx context.Context, req *volleyv1.SummarizeTasksRequest) (*volleyv1.SummarizeTasksResponse, error) {
+	return call(ctx, c, "summarize tasks of job "+req.GetJobId(), c.jobs.SummarizeTasks, req)
+}
+
 // Cancel fails all tasks of a job that have not started.
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 	_, err := call(ctx, c, "cancel job "+id, c.jobs.CancelJob, &volleyv1.CancelJobRequest{JobId: id, Reason: reason})
@@ -933,6 +938,11 @@ func (c *Client) Rerun(ctx context.Context, id string, failedOnly bool) (uint64,
 func (c *Client) RerunSteps(ctx context.Context, id string, failedOnly bool, steps StepChoice) (uint64, error) {
 	r, err := call(ctx, c, "rerun job "+id, c.jobs.RerunJob, &volleyv1.RerunJobRequest{JobId: id, FailedOnly: failedOnly, From: steps.From, Only: steps.Only, Skip: steps.Skip})
 	return r.GetChildren(), err
+}
+
+// ExplainBriefly is Explain with reason and remedy only, which costs the coordinator less.
+func (c *Client) ExplainBriefly(ctx context.Context, id string) (*volleyv1.ExplainJobResponse, error) {
+	return call(ctx, c, "explain job "+id, c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})
 }
 
 // Explain says why a job or task waits or failed.
@@ -1204,7 +1214,12 @@ func (c *Client) UncordonDevice(ctx context.Context, device string) (*volleyv1.D
 
 // Queues lists the queues that have settings or unfinished jobs.
 func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
-	r, err := call(ctx, c, "list queues", c.queues.ListQueues, &volleyv1.ListQueuesRequest{})
+	return c.QueuesWithHistory(ctx, 0)
+}
+
+// QueuesWithHistory is Queues with their numbers of tasks over the past span.
+func (c *Client) QueuesWithHistory(ctx context.Context, span time.Duration) ([]*volleyv1.QueueInfo, error) {
+	r, err := call(ctx, c, "list queues", c.queues.ListQueues, &volleyv1.ListQueuesRequest{HistoryMs: span.Milliseconds()})
 	return r.GetQueues(), err
 }
 

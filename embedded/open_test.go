@@ -127,6 +127,15 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	if out, errs, err := logs(t, third, client.Ref{ID: id}, &volleyv1.ReadLogsRequest{TailBytes: 2, Streams: []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR}}); out != "" || errs != "r\n" || err != nil {
 		t.Errorf("local tail: %q, %q, %v", out, errs, err)
 	}
+	var excerpts []*volleyv1.LogExcerpt
+	for _, q := range []*volleyv1.LogQuery{{}, {Stream: volleyv1.LogStream_LOG_STREAM_STDERR, Offset: 1, Length: 2}} {
+		for m := range third.Logs(t.Context(), client.Ref{ID: id}, &volleyv1.ReadLogsRequest{Query: q}) {
+			excerpts = append(excerpts, m.GetExcerpt())
+		}
+	}
+	if len(excerpts) != 2 || excerpts[0].GetSize().GetStdout() != 4 || string(excerpts[1].GetData()) != "rr" {
+		t.Errorf("local excerpts: %v", excerpts)
+	}
 	for _, ref := range []client.Ref{{ID: "99"}, {ID: id, Index: 5, Child: true}} {
 		if _, _, err := logs(t, third, ref, &volleyv1.ReadLogsRequest{}); client.Kind(err) != client.NotFound {
 			t.Errorf("logs of %s: %v", ref, err)
@@ -259,5 +268,30 @@ func TestOpenFails(t *testing.T) {
 	}
 	if _, err := Open(t.Context(), Config{Dir: dir}); err == nil || !strings.Contains(err.Error(), "other users may read it") {
 		t.Errorf("open endpoint: %v", err)
+	}
+}
+
+func TestJoinableAfter(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	brief, err := Open(t.Context(), Config{Dir: dir, JoinableAfter: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := join(t.Context(), directory(dir), Config{}, true); !isTransient(err) {
+		t.Errorf("joining too early: %v", err)
+	}
+	if err := brief.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, wantOwner := range []bool{true, false} {
+		in, err := Open(t.Context(), Config{Dir: dir, JoinableAfter: time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = in.Close() })
+		if in.IsOwner() != wantOwner {
+			t.Errorf("IsOwner() = %v", !wantOwner)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,6 +26,7 @@ type historyService struct {
 	points  *points.Cache
 	outputs *jobresults.OutputStore
 	live    *livehistory.Store
+	usage   *taskusage.Recorder
 }
 
 // ListHistories implements HistoryService.
@@ -32,13 +34,21 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 	ctx := stream.Context()
 	var job uint64
 	var spec *volleyv1.JobSpec
+	var created int64
 	var scan historyScan
 	err := request.ViewJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 		job, spec, scan = j.ID, j.Spec, historyScan{end: j.Size, runningOnly: req.GetRunningOnly()}
+		created = j.Created
 		if task != nil {
 			scan.next, scan.end = *task, *task+1
 		}
 	})
+	if attempt := req.GetUsageOfAttempt(); err == nil && attempt > 0 {
+		if scan.end-scan.next != 1 {
+			return request.Invalid("usage_of_attempt is for one task: name it, as in %d:0", job)
+		}
+		return stream.Send(&volleyv1.ListHistoriesResponse{Usage: s.usage.Samples(taskusage.Key{Job: job, Index: scan.next, Attempt: attempt, Created: created})})
+	}
 	if err != nil || spec.GetSpace().GetMap() != nil {
 		return err
 	}

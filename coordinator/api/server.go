@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
+	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/objstore"
@@ -210,7 +211,7 @@ func New(c Config) *Server {
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
 		outputs: &outputService{engine: c.Engine, blobs: blobs},
-		queues:  &queueService{engine: c.Engine},
+		queues:  &queueService{engine: c.Engine, history: &queueHistory{engine: c.Engine}},
 		pools:   &poolService{engine: c.Engine, scaler: scaler.New(c.Engine, c.Scaler)},
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
@@ -218,20 +219,23 @@ func New(c Config) *Server {
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
-		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories},
+		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories, usage: &taskusage.Recorder{}},
 	}
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs}
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
-	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler}
+	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
 		*s.drivers = append(*s.drivers, s.schedules.driver)
 	}
 	return s
 }
+
+// TaskUsage returns the recorder that the API reads. The caller runs it.
+func (s *Server) TaskUsage() *taskusage.Recorder { return s.histories.usage }
 
 // Register adds the services to a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {

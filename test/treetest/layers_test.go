@@ -57,7 +57,6 @@ var layers = []layer{
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
-	{folder: "cmd/internal/plot", allow: []string{"internal"}, reason: "numbers in, a picture out"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
@@ -198,6 +197,11 @@ var layers = []layer{
 		reason: "it decides firings, and submits their jobs through an interface",
 	},
 	{
+		folder: "coordinator/internal/taskusage",
+		allow:  []string{"proto", "internal", "coordinator/dispatch", "coordinator/state", "coordinator/internal/request"},
+		reason: "joins the samples of workers with the attempts that the state knows",
+	},
+	{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
 			"proto", "sharding", "internal", "coordinator/state", "coordinator/engine",
@@ -238,7 +242,7 @@ var layers = []layer{
 			"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},
@@ -349,7 +353,7 @@ var layers = []layer{
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
-			"coordinator/internal/earlystop", "coordinator/internal/jobresults",
+			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",
@@ -374,6 +378,10 @@ var layers = []layer{
 	{
 		folder: "test/nemesis/survive", tests: []string{"internal", "worker/checkpoint"},
 		reason: "it starts the binary, and fetches thousands of checkpoints in the end: a process for each would take hours",
+	},
+	{
+		folder: "console", allow: []string{"proto", "sharding", "internal/...", "client"}, tests: []string{"coordinator", "worker/..."},
+		reason: "the pages use the public API, with their user's rights",
 	},
 	{
 		folder: "embedded",
@@ -405,14 +413,14 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd", allow: []string{
-			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query", "cmd/internal/plot",
+			"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "cmd/internal/query",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},
 	{
-		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
+		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
 		reason: "benchmarks may measure anything",
 	},
 	{
