@@ -27,6 +27,7 @@ type resultsOptions struct {
 	queryOptions
 	file    string
 	plot    string
+	chart   string
 	limit   uint64
 	failed  bool
 	dirs    bool
@@ -80,6 +81,8 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	f.StringVar(&o.sort, "sort", "index", "sort by these `columns`, descending with - before one; metric: best first, without tasks that have no value")
 	o.addFlags(f)
 	f.StringVar(&o.plot, "plot", "", "draw the metric, or the column of --sort, into this SVG `file` instead of writing rows")
+	f.StringVar(&o.chart, "chart", "", "with --plot, draw only this `kind` of chart: metric, scatter or parallel")
+	completeWords(c, "chart", "metric, scatter or parallel")
 	f.Uint64VarP(&o.limit, "limit", "n", 0, "write at most this many rows; 0: all")
 	f.BoolVar(&o.failed, "failed", false, "write only failed tasks, or failed and skipped records")
 	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
@@ -137,6 +140,9 @@ func toTerminal(out io.Writer, path string) bool {
 func runResults(ctx context.Context, a *app, name string, format export.Format, o resultsOptions) error {
 	if o.records && o.dirs {
 		return usagef("directories belong to tasks, not to records: use --dirs without --records")
+	}
+	if o.chart != "" && o.plot == "" {
+		return usagef("--chart needs --plot FILE")
 	}
 	if o.plot != "" && !strings.EqualFold(filepath.Ext(o.plot), ".svg") {
 		return usagef("--plot %q: the picture is SVG, so the name must end in .svg", o.plot)

@@ -45,7 +45,7 @@ func writePlot(ctx context.Context, a *app, s *session, job *volleyv1.Job, t *qu
 	if err != nil {
 		return err
 	}
-	sweep.Title = fmt.Sprintf("%s (job %s)", job.GetName(), job.GetId())
+	sweep.Chart, sweep.Title = o.chart, fmt.Sprintf("%s (job %s)", job.GetName(), job.GetId())
 	if len(o.by) == 0 && job.GetRecords() == nil {
 		if err := addCurves(ctx, s, job, sweep, indexes); err != nil {
 			return err

@@ -17,6 +17,8 @@ type Sweep struct {
 	Params        []string
 	// Trials has at least one, the best first.
 	Trials []Trial
+	// Chart is the only kind that is drawn: "metric", "scatter" or "parallel". Empty: all.
+	Chart string
 }
 
 // Trial is a task, or a group of them.
@@ -36,11 +38,12 @@ type Point struct{ X, Y float64 }
 
 // The layout, in pixels.
 const (
-	pageWidth   = 1000
-	leftGap     = 76
-	rightGap    = 44
-	chartHeight = 230
-	rowGap      = 84
+	pageWidth     = 1000
+	headingHeight = 104
+	leftGap       = 76
+	rightGap      = 44
+	chartHeight   = 230
+	rowGap        = 84
 	// maxParams is how many parameters are drawn, and chartsPerRow how many of them side by side.
 	maxParams    = 12
 	chartsPerRow = 3
@@ -62,17 +65,24 @@ type picture struct {
 
 // Write draws the sweep as SVG. Parameters that are the same in all trials are left out.
 func Write(w io.Writer, s Sweep) error {
-	p := &picture{sweep: s, top: 104}
+	p := &picture{sweep: s, top: headingHeight}
 	params, metric := varyingParams(s), metricDimension(s)
 	p.drawHeading()
-	p.drawCurves()
-	for row := range slices.Chunk(params, chartsPerRow) {
-		for i, f := range p.nextRow(min(len(params), chartsPerRow))[:len(row)] {
-			p.drawScatter(f, row[i], metric)
+	if s.Chart == "" || s.Chart == "metric" {
+		p.drawCurves()
+	}
+	if s.Chart == "" || s.Chart == "scatter" {
+		for row := range slices.Chunk(params, chartsPerRow) {
+			for i, f := range p.nextRow(min(len(params), chartsPerRow))[:len(row)] {
+				p.drawScatter(f, row[i], metric)
+			}
 		}
 	}
-	if len(params) > 1 {
+	if s.Chart == "" && len(params) > 1 || s.Chart == "parallel" && len(params) > 0 {
 		p.drawParallel(append(params, metric))
+	}
+	if s.Chart != "" && p.top == headingHeight {
+		return fmt.Errorf("there is no chart %q of this job: metric needs values that were reported at steps, scatter and parallel a parameter that varies", s.Chart)
 	}
 	_, err := fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%.0[2]f" viewBox="0 0 %[1]d %.0[2]f" font-family="Helvetica, Arial, sans-serif" font-size="12" fill="#24292f">
 <rect width="100%%" height="100%%" fill="white"/>
