@@ -45,6 +45,9 @@ type app struct {
 	noColor     bool
 	verbose     bool
 
+	// script is nil unless the Python package has started the command.
+	script *scriptLink
+
 	signals signalHandler
 	// unseenGPUs warns of them once, although a command may open several workers.
 	unseenGPUs sync.Once
@@ -62,6 +65,10 @@ func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, ar
 func (a *app) printError(w io.Writer, status int, err error) {
 	if errors.Is(err, errTaskFailed) || status == exitInterrupted {
 		return // already reported, or caused by the user
+	}
+	if a.script != nil {
+		a.script.Send("error", err.Error())
+		return
 	}
 	s := a.errStyle()
 	if e, ok := errors.AsType[*jobfile.Error](err); ok {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -41,6 +42,8 @@ type followOptions struct {
 	stop func(*volleyv1.Job) bool
 	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
+	// script is that of the app.
+	script *scriptLink
 }
 
 // silentView shows nothing.
@@ -53,6 +56,9 @@ func (silentView) Close()                           {}
 // liveView returns a constructor of views that redraw in place if w is a terminal, and print lines
 // otherwise.
 func liveView(a *app, w io.Writer) func() progress.View {
+	if a.script != nil {
+		return func() progress.View { return script.NewView(a.script.Link) }
+	}
 	if !a.terminal(w) {
 		return func() progress.View { return &progress.Plain{W: w} }
 	}
@@ -79,7 +85,7 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 			if err := s.Terminate(ctx, never.Job, never.Reason); err != nil && client.Kind(err) != client.Refused {
 				return job, err
 			}
-			if never.Job == id {
+			if never.Job == id && f.script == nil {
 				f.view = nil // the summary says why
 			}
 			if never.Remedy != "" {
@@ -123,6 +129,8 @@ func followUntilDisconnect(ctx context.Context, s *session, id string, f followO
 	printed := func(bool) {}
 	if f.output != nil {
 		printed = f.output.Start(ctx, s.Client, id)
+	} else if f.script != nil && f.script.onFollow != nil {
+		printed = f.script.onFollow(ctx, s, id)
 	}
 	job, err := p.Follow(ctx, id)
 	printed(err == nil)

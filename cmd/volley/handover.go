@@ -26,6 +26,7 @@ func handOverJobs(ctx context.Context, a *app, s *session, n sessionOptions, err
 	if s.embedded == nil || !s.embedded.RunsTasks() {
 		return
 	}
+	defer continueForScript(ctx, a, s, n)
 	goOn, lerr := s.embedded.PrepareClose(ctx, os.Getpid() == 1, func() {
 		if others := otherActiveJobs(ctx, s, own); len(others) > 0 && ctx.Err() == nil {
 			if *err != nil && !errors.Is(*err, errTaskFailed) {

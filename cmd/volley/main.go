@@ -45,5 +45,8 @@ func mainExit() int {
 	}
 	ctx, stop := a.signals.interruptible(context.Background())
 	defer stop()
+	if len(os.Args) > 2 && os.Args[1] == scriptName {
+		return executeForScript(ctx, a, os.Args[2:])
+	}
 	return execute(ctx, a, os.Args[1:])
 }

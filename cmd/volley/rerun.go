@@ -91,7 +91,8 @@ func runRerun(ctx context.Context, a *app, name string, all bool, steps client.S
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], queued)
 		warnOfMovedTag(ctx, a.err, s, job, img)
-		if s.embedded != nil && !s.embedded.HasWorker() {
+		continueForScript(ctx, a, s, sessionOptions{})
+		if s.embedded != nil && !s.embedded.HasWorker() && s.afterClose == nil {
 			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 		}
 		return nil

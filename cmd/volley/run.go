@@ -329,7 +329,7 @@ func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
 // remaining work must be submitted again.
 func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
 	mine := id == r.ownJobID
-	f := followOptions{session: r.sessionOptions, output: r.output}
+	f := followOptions{session: r.sessionOptions, output: r.output, script: r.script}
 	if mine {
 		f.pool = r.options.from.Pool
 	}

@@ -120,6 +120,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	refusal := submitter.Submit(ctx, jobs...)
 	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *submit.Job) bool { return j.Response == nil })
 	startFlowsOnClose(a, s, submitted)
+	continueForScript(ctx, a, s, sessionOptions{})
 	if len(submitted) > 0 {
 		err = printSubmitted(a, s, format, submitted, hints, len(jobs) > 1)
 	}

@@ -47,7 +47,9 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	n := sessionOptions{worker: true, ownJobs: own, before: func(ctx context.Context, c *client.Client) error {
 		for _, name := range names { // errors are reported below
 			if ref, err := c.Resolve(ctx, name); err == nil {
-				own.Add(ref.ID)
+				if a.script == nil { // a script that stops waiting leaves the tasks running
+					own.Add(ref.ID)
+				}
 				_ = holdPoolsOfJobs(ctx, a, c, &machines, ref.ID) // in time to keep the machines of a killed run
 			}
 		}
@@ -70,7 +72,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	}); err != nil {
 		return err
 	}
-	f := followOptions{session: n}
+	f := followOptions{session: n, script: a.script}
 	if a.terminal(a.err) || format == render.FormatTable || format == render.FormatWide {
 		f.view, f.style = liveView(a, a.err), a.errStyle()
 	}

@@ -395,6 +395,10 @@ var layers = []layer{
 		reason: "the load driver meets coordinator and worker at their tops and over the wire: what it measures is what users run",
 	},
 	{
+		folder: "cmd/internal/script", allow: []string{"proto", "internal", "cmd/internal/progress"},
+		reason: "it passes on what a command prints and shows, and makes no call",
+	},
+	{
 		folder: "cmd/internal/pools", allow: []string{"proto", "internal", "internal/job/jobfile", "embedded", "client"},
 		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
 	},
@@ -407,7 +411,7 @@ var layers = []layer{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "bench/load", "cmd/internal/query", "cmd/internal/plot",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},

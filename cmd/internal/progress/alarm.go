@@ -18,7 +18,7 @@ const alarmFailures = 3
 
 // OnlyFails reports whether a job runs on although several of its tasks or records have failed, and it has done none.
 func OnlyFails(j *volleyv1.Job) bool {
-	c, _ := workCounts(j)
+	c, _ := WorkCounts(j)
 	return c.GetFailed() >= alarmFailures && c.GetSucceeded() == c.GetSkipped() &&
 		!client.Terminal(j.GetState()) && !j.GetCancelled() && !j.GetMultiNode() && !j.GetHidden()
 }
@@ -36,7 +36,7 @@ func Alarm(r Report) string {
 	if line == "" {
 		return ""
 	}
-	c, _ := workCounts(r.Job)
+	c, _ := WorkCounts(r.Job)
 	return fmt.Sprintf("%s the first %s have all failed: %s\n  `volley cancel --terminate %s` stops the job; `maxFailures: 20` in the job file would do so by itself\n",
 		r.Style.Yellow("warning:"), render.Plural(c.GetFailed(), noun), render.Truncate(render.Clean(line), 300), r.Job.GetId())
 }

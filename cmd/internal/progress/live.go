@@ -32,7 +32,7 @@ type Live struct {
 
 // Update draws the state.
 func (l *Live) Update(s State, now time.Time) {
-	work, _ := workCounts(s.Job)
+	work, _ := WorkCounts(s.Job)
 	l.meter.Observe(now, work)
 	width := max(l.Width()-1, 20)
 	var b strings.Builder
@@ -68,6 +68,9 @@ func (l *Live) Update(s State, now time.Time) {
 	}
 	l.draw(b.String())
 }
+
+// Frame returns the lines that were drawn last.
+func (l *Live) Frame() string { return l.frame }
 
 // writeFlow draws no more than a terminal of 20 lines shows: what has scrolled away cannot be erased.
 func (l *Live) writeFlow(b *strings.Builder, flow *volleyv1.GetFlowResponse, now time.Time, width int) {
@@ -107,7 +110,7 @@ func (l *Live) writeTitle(b *strings.Builder, s State, now time.Time, width int)
 
 // writeBar draws succeeded, failed and running parts, and the percentage.
 func (l *Live) writeBar(b *strings.Builder, s State, width int) {
-	c, total := workCounts(s.Job)
+	c, total := WorkCounts(s.Job)
 	if s.Job.GetMultiNode() {
 		total = expectedTasks(s.Job)
 	}

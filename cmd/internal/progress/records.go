@@ -25,9 +25,9 @@ func CountsRecords(j *volleyv1.Job) bool {
 	return r != nil && (r.GetTotal() != j.GetSize() || r.GetFailed() > tasks.GetFailed() || moreDone)
 }
 
-// workCounts returns the counts that measure the progress of a job, and their total: those of its records
+// WorkCounts returns the counts that measure the progress of a job, and their total: those of its records
 // if CountsRecords, else of its tasks.
-func workCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
+func WorkCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
 	if !CountsRecords(j) {
 		return j.GetCounts(), j.GetSize()
 	}
@@ -41,7 +41,7 @@ func recordCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
 
 // Succeeded says how much of a job has succeeded: "3 of 10 done", "120 of 5,300 records done".
 func Succeeded(j *volleyv1.Job) string {
-	c, _ := workCounts(j)
+	c, _ := WorkCounts(j)
 	return doneOf(j, c.GetSucceeded())
 }
 

@@ -79,7 +79,7 @@ func (p *Plain) Update(s State, now time.Time) {
 		p.printSteps(s.Flow, now)
 		return
 	}
-	work, total := workCounts(s.Job)
+	work, total := WorkCounts(s.Job)
 	p.meter.Observe(now, work)
 	done, size := finished(work), max(total, 1)
 	tenth := uint64(float64(done) / float64(size) * 10)
@@ -234,7 +234,7 @@ type segment struct {
 
 // statusLine is the line of counts that both views share.
 func statusLine(s State, m *Meter) []segment {
-	c, total := workCounts(s.Job)
+	c, total := WorkCounts(s.Job)
 	if s.Stopping {
 		// Counts would show everything that is cancelled as failed.
 		return []segment{{text: Succeeded(s.Job) + "  "}, {text: "stopping running tasks", paint: render.Style{Color: true}.Yellow}}

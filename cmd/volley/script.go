@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/script"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// scriptName is the first argument with which the Python package starts a command, or one of scriptOperations.
+const scriptName = "script"
+
+// scriptOperations are what scripts need beyond the commands.
+var scriptOperations = map[string]func(ctx context.Context, a *app, args []string) error{
+	"describe": describeForScript,
+}
+
+// scriptLink is the script for which a command runs.
+type scriptLink struct {
+	*script.Link
+	// onFollow, unless nil, is called for each connection over which a job is followed, and finish before that ends.
+	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
+}
+
+// executeForScript is execute with JSON lines in place of the standard streams.
+func executeForScript(ctx context.Context, a *app, args []string) int {
+	surviveClosedPipes() // to stop the tasks of a killed script
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	link, err := script.Open(a.in, a.out, func() { cancel(errInterrupted) })
+	if err != nil {
+		a.printError(a.err, exitUsage, err)
+		return exitUsage
+	}
+	a.script = &scriptLink{Link: link}
+	a.in, a.out, a.err = strings.NewReader(link.Input), link.Writer("stdout"), link.Writer("stderr")
+	operation := scriptOperations[args[0]]
+	if operation == nil {
+		return execute(ctx, a, args)
+	}
+	err = operation(ctx, a, args[1:])
+	status := exitStatus(ctx, err)
+	if err != nil {
+		a.printError(a.err, status, err)
+	}
+	return status
+}
+
+// describeForScript sends the progress of jobs once.
+func describeForScript(ctx context.Context, a *app, names []string) error {
+	return a.withSession(ctx, func(s *session) error {
+		return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
+			ids, err := resolveJobIDs(ctx, s, a.err, "job", names)
+			for _, id := range ids {
+				d, err := s.Job(ctx, client.Ref{ID: id})
+				if err != nil {
+					return err
+				}
+				state := progress.State{Job: d.GetJob(), Curves: progress.RunningCurves(ctx, s.Client, d.GetJob())}
+				script.NewView(a.script.Link).Update(state, time.Now())
+			}
+			return err
+		})
+	})
+}
+
+// continueForScript leaves the unfinished jobs of .volley to the background process when the session closes: a
+// script expects what it has submitted to run while it does something else.
+func continueForScript(ctx context.Context, a *app, s *session, n sessionOptions) {
+	if a.script == nil || s.embedded == nil || s.embedded.HasWorker() && !s.embedded.RunsTasks() {
+		return
+	}
+	for range s.List(context.WithoutCancel(ctx), &volleyv1.ListJobsRequest{States: unfinishedStates}) {
+		s.afterClose = func() { continueInBackground(io.Discard, s.embedded.Dir(), n, nil) }
+		break
+	}
+}
