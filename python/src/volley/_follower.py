@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Follows a job through `volley run` or `volley wait`."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ._connection import Connection
+from ._progress import Progress, parse_progress, print_message
+
+EventHandler = Callable[[dict[str, Any]], None]
+
+
+class Follower:
+    """Reads the events of a command in a thread, so that the job goes on while the script does something else."""
+
+    def __init__(self, connection: Connection, *, quiet: bool = False, on_event: EventHandler | None = None) -> None:
+        self.connection = connection
+        self.pid = os.getpid()
+        self.latest: Progress | None = None
+        self.output = ""
+        self.has_exited = False
+        self._quiet, self._on_event = quiet, on_event
+        self._error: Exception | None = None
+        self._changed = threading.Condition()
+        threading.Thread(target=self._read_events, name="volley", daemon=True).start()
+
+    def _read_events(self) -> None:
+        try:
+            for event in self.connection:
+                self._handle_event(event)
+        except Exception as error:  # watch raises it
+            self._error = error
+        with self._changed:
+            self.has_exited = True
+            self._changed.notify_all()
+
+    def _handle_event(self, event: dict[str, Any]) -> None:
+        if "progress" in event:
+            with self._changed:
+                self.latest = parse_progress(event["progress"])
+                self._changed.notify_all()
+        elif "stdout" in event:
+            self.output += event["stdout"]
+        elif "stderr" in event and not self._quiet:
+            print_message(event["stderr"])
+        if self._on_event:
+            self._on_event(event)
+
+    def watch(self, timeout: float | None = None) -> Iterator[Progress]:
+        """Yield the progress when it has changed, until the command has exited."""
+        deadline = None if timeout is None else time.monotonic() + timeout
+        seen, has_exited = None, False
+        while not has_exited:
+            with self._changed:
+                if self.latest == seen and not self.has_exited:
+                    self._changed.wait(None if deadline is None else deadline - time.monotonic())
+                now, has_exited = self.latest, self.has_exited
+            if now is not None and now != seen:
+                seen = now
+                yield now
+            if not has_exited and deadline is not None and time.monotonic() >= deadline:
+                raise TimeoutError(f"the job has not ended after {timeout} s")
+        if self._error:
+            raise self._error
+
+    def close(self) -> None:
+        """Interrupt the command, and wait for its last event."""
+        self.connection.close()
+        with self._changed:
+            self._changed.wait_for(lambda: self.has_exited)

@@ -1,0 +1,244 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs job files, and finds jobs again."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import json
+import os
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from ._connection import Connection, StrPath, call
+from ._errors import JobFailed, VolleyError
+from ._follower import EventHandler, Follower
+from ._progress import Display, Progress
+from ._results import Results
+
+JobSource = StrPath | Mapping[str, Any]
+
+
+class Job:
+    """A job of `run`, `submit`, `sweep` or `job`. Threads may share it, and other processes may be given it."""
+
+    def __init__(self, seen: Progress, cwd: str, follower: Follower | None = None) -> None:
+        self._seen = seen
+        self._cwd = cwd  # leads to the same .volley after os.chdir
+        self._follower = follower
+        self._lock = threading.Lock()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Job, (self._last_seen(), self._cwd)
+
+    def __repr__(self) -> str:
+        return f"<volley.Job {self.id} {self.name}>"
+
+    @property
+    def id(self) -> str:
+        return self._last_seen().id
+
+    @property
+    def name(self) -> str:
+        return self._seen.name
+
+    @property
+    def state(self) -> str:
+        """SUBMITTED, PENDING, RUNNABLE, STARTING, RUNNING, SUCCEEDED or FAILED."""
+        return self.progress.state
+
+    @property
+    def progress(self) -> Progress:
+        if self._last_seen().ended or self._running_follower():
+            return self._last_seen()
+        return _describe_job(self.id, self._cwd)
+
+    @property
+    def summary(self) -> str:
+        """What the command that follows the job has printed: for `run`, the plan and the outcome."""
+        return self._follower.output if self._follower else ""
+
+    def watch(self, timeout: float | None = None) -> Iterator[Progress]:
+        """Yield the progress as it changes, until the job has ended. Raise TimeoutError after `timeout` seconds."""
+        with self._lock:
+            follower = self._own_follower()
+            if follower is None or (follower.has_exited and not self._last_seen().ended):
+                self._seen = self._last_seen()
+                follower = None if self._seen.ended else Follower(Connection(["wait", self.id], cwd=self._cwd))
+                self._follower = follower
+        with self._interrupt_on_ctrl_c():
+            yield from follower.watch(timeout) if follower else [self._seen]
+
+    def wait(self, timeout: float | None = None, *, check: bool = False) -> Job:
+        """Show the progress until the job has ended. With `check`, raise JobFailed unless it has succeeded."""
+        is_over = self._last_seen().ended and not self._running_follower()
+        with self._interrupt_on_ctrl_c(), contextlib.closing(Display()) as display:
+            for now in self.watch(timeout):
+                if not is_over:
+                    display.update(now)
+        if check and self.state != "SUCCEEDED":
+            error = JobFailed(f"job {self.id} ({self.name}) has failed\n{self.summary or self.why()}".rstrip())
+            error.job = self
+            raise error
+        return self
+
+    def results(self, *, wait: bool = True, where: str | None = None) -> Results:
+        """Return the rows of `volley results` once the job has ended, or without `wait` those so far."""
+        if wait:
+            self.wait()
+        return Results(["results", self.id, *_to_flags(where=where)], self._cwd)
+
+    def outputs(self, *names: str, index: int | None = None, best: int | None = None, to: StrPath | None = None) -> list[Path]:
+        """Wait, fetch the files that the job keeps as `outputs` into `to` or a folder NAME-ID, and return their paths."""
+        self.wait()
+        if to is None:  # `volley get` makes a folder for each index only if there are several
+            to = Path(f"{self.name}-{self.id}", str(index) if index is not None else "best" if best else "")
+        flags = _to_flags(best=best, to=os.path.abspath(to), output="json")
+        fetched = json.loads(call("get", *flags, "--", self._task_name(index), *names, cwd=self._cwd))
+        return [Path(file["destination"]) for row in fetched for file in row["files"]]
+
+    def logs(self, index: int | None = None) -> str:
+        """Return the stdout and stderr of one task, or of all with the index before each line."""
+        flags = _to_flags(all=index is None and self._seen.is_array)
+        return call("logs", self._task_name(index), *flags, cwd=self._cwd, with_stderr=True).decode(errors="replace")
+
+    def why(self) -> str:
+        """Say why the job waits, or how it has failed."""
+        return _run_command(["why", self.id], cwd=self._cwd).output
+
+    def cancel(self) -> None:
+        """Stop the job, its running tasks too. What is done stays done."""
+        if not self.progress.ended:
+            call("cancel", self.id, "--terminate", cwd=self._cwd)
+
+    def interrupt(self) -> None:
+        """Do what Ctrl-C does: terminate a job that ends with this script, and stop following any other."""
+        if follower := self._running_follower():
+            follower.close()
+
+    def rerun(self, failed: bool = True) -> Job:
+        """Run the failed tasks of an ended job again, or all. Like `submit`, it does not wait."""
+        if self._last_seen().ended:
+            self.wait()  # for the command to exit
+        _run_command(["rerun", self.id, *_to_flags(all=not failed)], cwd=self._cwd)
+        self._seen, self._follower = _describe_job(self.id, self._cwd), None
+        return self
+
+    def _task_name(self, index: int | None) -> str:
+        return self.id if index is None else f"{self.id}:{index}"
+
+    def _last_seen(self) -> Progress:
+        follower = self._follower
+        return follower.latest if follower and follower.latest else self._seen
+
+    def _own_follower(self) -> Follower | None:
+        """After a fork, the follower is the parent's."""
+        follower = self._follower
+        return follower if follower and follower.pid == os.getpid() else None
+
+    def _running_follower(self) -> Follower | None:
+        follower = self._own_follower()
+        return follower if follower and not follower.has_exited else None
+
+    @contextlib.contextmanager
+    def _interrupt_on_ctrl_c(self) -> Iterator[None]:
+        try:
+            yield
+        except KeyboardInterrupt:
+            self.interrupt()
+            raise
+
+
+def run(job: JobSource, *, set: Mapping[str, Any] | None = None, fresh: bool = False, check: bool = True, on: str | None = None) -> Job:
+    """Run a job file, or a dict with its keys, and wait for it, as `volley run` does.
+
+    `set` overrides keys, as in {"sweep.points": 64}. `fresh` reuses no earlier results. `on` is a pool, or machines
+    such as "ssh:gpu1,gpu2". With `check`, a failure raises JobFailed. The job ends with the script.
+    """
+    return start(job, set=set, fresh=fresh, on=on).wait(check=check)
+
+
+def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False) -> Job:
+    """Submit a job and return at once. It goes on when the script ends."""
+    args, text = _to_arguments(job, set)
+    submitted = _run_command(["submit", *_to_flags(reuse=reuse, output="name"), *args], text)
+    return Job(_describe_job(submitted.output.strip(), os.getcwd()), os.getcwd())
+
+
+def job(name: str | int) -> Job:
+    """Find a job by its id, or your newest job of a name."""
+    return Job(_describe_job(str(name), os.getcwd()), os.getcwd())
+
+
+def start(
+    job: JobSource,
+    *,
+    set: Mapping[str, Any] | None = None,
+    fresh: bool = False,
+    on: str | None = None,
+    flags: Sequence[str] = (),
+    cwd: StrPath | None = None,
+    quiet: bool = False,
+    operation: str = "run",
+    on_event: EventHandler | None = None,
+) -> Job:
+    """Start `volley run`, or an operation that takes its arguments, and return once the job is submitted."""
+    args, text = _to_arguments(job, set)
+    folder = os.path.abspath(cwd or ".")
+    connection = Connection([operation, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder)
+    follower = Follower(connection, quiet=quiet, on_event=on_event)
+    try:
+        for first in follower.watch():
+            return Job(first, folder, follower)
+    except KeyboardInterrupt:
+        follower.close()
+        raise
+    raise VolleyError("the volley process was interrupted")
+
+
+def _run_command(args: Sequence[str], text: str = "", cwd: str | None = None) -> Follower:
+    with contextlib.closing(Follower(Connection(args, text, cwd))) as follower:
+        list(follower.watch())
+    return follower
+
+
+def _describe_job(name: str, cwd: str) -> Progress:
+    progress = _run_command(["describe", name], cwd=cwd).latest
+    if progress is None:
+        raise VolleyError("the volley process was interrupted")
+    return progress
+
+
+def _to_flags(**values: object) -> list[str]:
+    return [f"--{name}={value}" for name, value in values.items() if value is not None and value is not False]
+
+
+def _to_arguments(job: JobSource, overrides: Mapping[str, Any] | None) -> tuple[list[str], str]:
+    """Return the arguments and the standard input that give a job to a command."""
+    flags = [f"--set={key}={_to_yaml(value)}" for key, value in (overrides or {}).items()]
+    if isinstance(job, Mapping):
+        return [*flags, "-"], _to_yaml(job, indent=1)  # an error quotes its line
+    path = os.fspath(job)
+    return [*flags, "./" + path if path.startswith("-") else path], ""
+
+
+def _to_yaml(value: object, indent: int | None = None) -> str:
+    return json.dumps(value, indent=indent, ensure_ascii=False, allow_nan=False, default=_to_plain_value)
+
+
+def _to_plain_value(value: object) -> object:
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
+    if isinstance(value, datetime.timedelta):
+        return f"{value.total_seconds():f}s"
+    if isinstance(value, datetime.date):
+        return value.isoformat()
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, Sequence) and not isinstance(value, bytes | bytearray):
+        return list(value)
+    if hasattr(value, "tolist"):  # NumPy, pandas, PyTorch
+        return value.tolist()
+    raise TypeError(f"a job cannot hold a {type(value).__name__}: give text, numbers, lists and dicts")
