@@ -199,7 +199,8 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	if !o.from.DryRun && o.from.isFile() { // other jobs of one name may be unrelated
+	// Other jobs of one name may be unrelated. A script runs many side by side, and abandons none when it is killed.
+	if !o.from.DryRun && o.from.isFile() && a.script == nil {
 		first.before = func(ctx context.Context, c *client.Client) error {
 			return r.terminateAbandonedRun(ctx, c, l.Spec)
 		}
@@ -238,7 +239,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 			a.signals.warnJobStillRunning()
 		}
 	}()
-	if err := prepareJob(ctx, a, submitter, l); err != nil {
+	if err := submitter.Retry(ctx, func() error { return prepareJob(ctx, a, submitter, l) }); err != nil {
 		return err
 	}
 	if err := r.preparePool(ctx, target); err != nil {

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"time"
@@ -19,6 +21,7 @@ const scriptName = "script"
 
 // scriptOperations are what scripts need beyond the commands.
 var scriptOperations = map[string]func(ctx context.Context, a *app, args []string) error{
+	"call":     callForScript,
 	"describe": describeForScript,
 }
 
@@ -51,6 +54,26 @@ func executeForScript(ctx context.Context, a *app, args []string) int {
 		a.printError(a.err, status, err)
 	}
 	return status
+}
+
+// callForScript runs an idempotent command, and sends its "output" in base64. It starts over if the owner of .volley
+// exits meanwhile, which is common among the commands of a script's threads.
+func callForScript(ctx context.Context, a *app, args []string) error {
+	for {
+		var output, messages bytes.Buffer
+		a.in, a.out, a.err = strings.NewReader(a.script.Input), &output, &messages
+		if len(args) > 0 && args[0] == "logs" { // its stderr is that of the tasks
+			a.err = &output
+		}
+		root := newRootCommand(a)
+		root.SetArgs(args)
+		err := root.ExecuteContext(ctx)
+		if _, isOwnerGone := errors.AsType[*ownerGoneError](err); !isOwnerGone || ctx.Err() != nil {
+			a.script.Send("stderr", messages.String())
+			a.script.Send("output", output.Bytes())
+			return err
+		}
+	}
 }
 
 // describeForScript sends the progress of jobs once.

@@ -66,11 +66,19 @@ type localWorker struct {
 	options  sessionOptions
 }
 
+// ownerGoneError marks the error of a session whose directory's owner has exited. A new session may succeed.
+type ownerGoneError struct{ error }
+
+func (e *ownerGoneError) Unwrap() error { return e.error }
+
 // closeWithError closes the session. It replaces *err with its root cause, or sets it to the error
 // of closing if it is nil.
 func (s *session) closeWithError(err *error) {
 	if s.embedded != nil {
 		*err = embedded.ExplainPermission(s.embedded.Dir(), s.embedded.RootCause(*err))
+		if *err != nil && s.embedded.IsOwnerGone(*err) {
+			*err = &ownerGoneError{*err}
+		}
 	}
 	if cerr := s.close(); *err == nil {
 		*err = cerr

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import atexit
+import binascii
 import contextlib
 import json
 import os
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from ._errors import VolleyError
+from ._progress import print_message
 
 StrPath = str | os.PathLike[str]
 
@@ -39,19 +41,12 @@ def find_program() -> str:
     return os.path.abspath(program)
 
 
-def _exit_error(status: int, message: str) -> VolleyError:
-    error = VolleyError(message.strip() or f"the volley process has ended with status {status}")
-    error.status = status
-    return error
-
-
-def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, with_stderr: bool = False) -> bytes:
-    """Run a command that starts no tasks, and return its output."""
-    stderr = subprocess.STDOUT if with_stderr else subprocess.PIPE
-    ended = subprocess.run([find_program(), *args], input=input, cwd=cwd, stdout=subprocess.PIPE, stderr=stderr, check=False)
-    if ended.returncode != 0:
-        raise _exit_error(ended.returncode, (ended.stderr or ended.stdout).decode(errors="replace"))
-    return ended.stdout
+def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, quiet: bool = True) -> bytes:
+    """Run a command that may be repeated, and return its output."""
+    events = {name: value for event in Connection(["call", *args], input.decode(), cwd) for name, value in event.items()}
+    if not quiet:
+        print_message(events["stderr"])
+    return binascii.a2b_base64(events["output"] or "")
 
 
 class Connection:
@@ -85,7 +80,9 @@ class Connection:
                 self._events.close()
             status = self._process.wait()
         if message or status not in _OUTCOMES:
-            raise _exit_error(status, message)
+            error = VolleyError(message.strip() or f"the volley process has ended with status {status}")
+            error.status = status
+            raise error
 
     def send(self, request: object) -> None:
         """Send a request, unless the command has ended: the iterator says why."""

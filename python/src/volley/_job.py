@@ -7,6 +7,7 @@ import contextlib
 import datetime
 import json
 import os
+import re
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -15,7 +16,7 @@ from typing import Any
 from ._connection import Connection, StrPath, call
 from ._errors import JobFailed, VolleyError
 from ._follower import EventHandler, Follower
-from ._progress import Display, Progress
+from ._progress import Display, Progress, parse_progress
 from ._results import Results
 
 JobSource = StrPath | Mapping[str, Any]
@@ -102,11 +103,11 @@ class Job:
     def logs(self, index: int | None = None) -> str:
         """Return the stdout and stderr of one task, or of all with the index before each line."""
         flags = _to_flags(all=index is None and self._seen.is_array)
-        return call("logs", self._task_name(index), *flags, cwd=self._cwd, with_stderr=True).decode(errors="replace")
+        return call("logs", self._task_name(index), *flags, cwd=self._cwd).decode(errors="replace")
 
     def why(self) -> str:
         """Say why the job waits, or how it has failed."""
-        return _run_command(["why", self.id], cwd=self._cwd).output
+        return call("why", self.id, cwd=self._cwd).decode()
 
     def cancel(self) -> None:
         """Stop the job, its running tasks too. What is done stays done."""
@@ -122,7 +123,7 @@ class Job:
         """Run the failed tasks of an ended job again, or all. Like `submit`, it does not wait."""
         if self._last_seen().ended:
             self.wait()  # for the command to exit
-        _run_command(["rerun", self.id, *_to_flags(all=not failed)], cwd=self._cwd)
+        call("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, quiet=False)
         self._seen, self._follower = _describe_job(self.id, self._cwd), None
         return self
 
@@ -163,8 +164,8 @@ def run(job: JobSource, *, set: Mapping[str, Any] | None = None, fresh: bool = F
 def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False) -> Job:
     """Submit a job and return at once. It goes on when the script ends."""
     args, text = _to_arguments(job, set)
-    submitted = _run_command(["submit", *_to_flags(reuse=reuse, output="name"), *args], text)
-    return Job(_describe_job(submitted.output.strip(), os.getcwd()), os.getcwd())
+    submitted = call("submit", *_to_flags(reuse=reuse, key=os.urandom(16).hex(), output="name"), *args, input=text.encode(), quiet=False)
+    return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd())
 
 
 def job(name: str | int) -> Job:
@@ -186,7 +187,7 @@ def start(
 ) -> Job:
     """Start `volley run`, or an operation that takes its arguments, and return once the job is submitted."""
     args, text = _to_arguments(job, set)
-    folder = os.path.abspath(cwd or ".")
+    folder = os.path.abspath(cwd or os.getcwd())
     connection = Connection([operation, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder)
     follower = Follower(connection, quiet=quiet, on_event=on_event)
     try:
@@ -198,17 +199,9 @@ def start(
     raise VolleyError("the volley process was interrupted")
 
 
-def _run_command(args: Sequence[str], text: str = "", cwd: str | None = None) -> Follower:
-    with contextlib.closing(Follower(Connection(args, text, cwd))) as follower:
-        list(follower.watch())
-    return follower
-
-
 def _describe_job(name: str, cwd: str) -> Progress:
-    progress = _run_command(["describe", name], cwd=cwd).latest
-    if progress is None:
-        raise VolleyError("the volley process was interrupted")
-    return progress
+    (fields,) = (event["progress"] for event in Connection(["describe", name], cwd=cwd) if "progress" in event)
+    return parse_progress(fields)
 
 
 def _to_flags(**values: object) -> list[str]:
@@ -221,11 +214,13 @@ def _to_arguments(job: JobSource, overrides: Mapping[str, Any] | None) -> tuple[
     if isinstance(job, Mapping):
         return [*flags, "-"], _to_yaml(job, indent=1)  # an error quotes its line
     path = os.fspath(job)
-    return [*flags, "./" + path if path.startswith("-") else path], ""
+    return [*flags, os.path.abspath(path) if path.startswith("-") else path], ""
 
 
 def _to_yaml(value: object, indent: int | None = None) -> str:
-    return json.dumps(value, indent=indent, ensure_ascii=False, allow_nan=False, default=_to_plain_value)
+    """Return JSON that is YAML too: that has no surrogate pairs, and more characters to escape."""
+    text = json.dumps(value, indent=indent, ensure_ascii=False, allow_nan=False, default=_to_plain_value)
+    return re.sub(r"[\x7f-\x9f\u2028\u2029\ufeff]", lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
 def _to_plain_value(value: object) -> object:
