@@ -21,8 +21,12 @@ const scriptName = "script"
 
 // scriptOperations are what scripts need beyond the commands.
 var scriptOperations = map[string]func(ctx context.Context, a *app, args []string) error{
-	"call":     callForScript,
-	"describe": describeForScript,
+	"call":            callForScript,
+	"describe":        describeForScript,
+	"describe-target": describeTargetForScript,
+	"run-sweep":       functionRun{}.run,
+	"run-map":         functionRun{sendsRows: true}.run,
+	"run-calls":       functionRun{sendsOutput: true}.run,
 }
 
 // scriptLink is the script for which a command runs.

@@ -1,9 +1,58 @@
 # SPDX-License-Identifier: Apache-2.0
 """Run sweeps, maps and job files on your own machines."""
 
-from ._errors import JobFailed, VolleyError
-from ._job import Job, job, run, submit
-from ._progress import Progress
-from ._results import Plot, Results
+import importlib
+from typing import TYPE_CHECKING
 
-__all__ = ["Job", "JobFailed", "Plot", "Progress", "Results", "VolleyError", "job", "run", "submit"]
+# A module is imported when one of its names is used: a task that only reports metrics should start quickly.
+_MODULES = {
+    "_errors": "JobFailed VolleyError",
+    "_executor": "Executor",
+    "_items": "Batch items",
+    "_job": "Job job run submit",
+    "_limit": "Permit limit",
+    "_map": "ItemError map",
+    "_optimize": "optimize",
+    "_pickling": "RemoteError RemoteTraceback",
+    "_progress": "Progress",
+    "_results": "Plot Results",
+    "_sweep": "sweep",
+    "_task": "Stopped checkpoint_dir commit report",
+}
+
+if TYPE_CHECKING:
+    from ._errors import JobFailed as JobFailed
+    from ._errors import VolleyError as VolleyError
+    from ._executor import Executor as Executor
+    from ._items import Batch as Batch
+    from ._items import items as items
+    from ._job import Job as Job
+    from ._job import job as job
+    from ._job import run as run
+    from ._job import submit as submit
+    from ._limit import Permit as Permit
+    from ._limit import limit as limit
+    from ._map import ItemError as ItemError
+    from ._map import map as map
+    from ._optimize import optimize as optimize
+    from ._pickling import RemoteError as RemoteError
+    from ._pickling import RemoteTraceback as RemoteTraceback
+    from ._progress import Progress as Progress
+    from ._results import Plot as Plot
+    from ._results import Results as Results
+    from ._sweep import sweep as sweep
+    from ._task import Stopped as Stopped
+    from ._task import checkpoint_dir as checkpoint_dir
+    from ._task import commit as commit
+    from ._task import report as report
+else:
+    _HOMES = {name: module for module, names in _MODULES.items() for name in names.split()}
+    __all__ = sorted(_HOMES)
+
+    def __getattr__(name):
+        if name not in _HOMES:
+            raise AttributeError(f"module 'volley' has no attribute {name!r}")
+        return globals().setdefault(name, getattr(importlib.import_module(f"{__name__}.{_HOMES[name]}"), name))
+
+    def __dir__():
+        return __all__

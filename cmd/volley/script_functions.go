@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/script"
+	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// exitCannotLoad is EX_CONFIG, with which a task says that it cannot load its Python function.
+	exitCannotLoad = 78
+	// failurePause is the least time between two looks at the failures of a job, and between two tries to follow its rows.
+	failurePause = 250 * time.Millisecond
+	// maxLoadErrorBytes keeps a task's line within what the reason of a job may have.
+	maxLoadErrorBytes = 800
+)
+
+// describeTargetForScript tells whether jobs go to a coordinator at an address.
+func describeTargetForScript(_ context.Context, a *app, _ []string) error {
+	to, err := a.resolveTarget()
+	a.script.Send("remote", to.Addr != "")
+	return err
+}
+
+// functionRun is `volley run` for a Python function. It terminates a job whose tasks cannot load the function.
+type functionRun struct {
+	// sendsRows adds the events "rows" and "failures": record numbers, each followed by its row or error. They may repeat.
+	sendsRows bool
+	// sendsOutput adds "taskStdout" and "taskStderr".
+	sendsOutput bool
+}
+
+func (r functionRun) run(ctx context.Context, a *app, args []string) error {
+	a.script.onFollow = func(ctx context.Context, s *session, id string) func(bool) {
+		return r.follow(ctx, &functionJob{link: a.script.Link, session: s, id: id})
+	}
+	if execute(ctx, a, append([]string{"run"}, args...)) != 0 {
+		return errTaskFailed // any other error has been sent
+	}
+	return nil
+}
+
+func (r functionRun) follow(ctx context.Context, job *functionJob) (finish func(ended bool)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	group.Go(func() { job.watchFailures(ctx) })
+	if r.sendsRows {
+		group.Go(func() { job.followRows(ctx) })
+	}
+	finishOutput := func(bool) {}
+	if r.sendsOutput {
+		output := tasklog.NewFollower(job.link.Writer("taskStdout"), job.link.Writer("taskStderr"), false, nil, cancel)
+		finishOutput = output.Start(ctx, job.session.Client, job.id)
+	}
+	return func(ended bool) {
+		defer cancel()
+		if !ended {
+			cancel()
+		}
+		finishOutput(ended)
+		group.Wait()
+		if ended && r.sendsRows && !(job.hasSentRows && job.hasSentFailures) {
+			job.sendAllRecords(ctx)
+		}
+	}
+}
+
+// functionJob is the job of a functionRun, over one connection.
+type functionJob struct {
+	link    *script.Link
+	session *session
+	id      string
+	// These are set once all of the ended job were sent.
+	hasSentRows, hasSentFailures bool
+}
+
+// followRows sends rows as they become durable, and begins again when a cluster has changed its leader.
+func (j *functionJob) followRows(ctx context.Context) {
+	for {
+		j.hasSentRows = errors.Is(j.streamRows(ctx), io.EOF)
+		if j.hasSentRows || clock.Sleep(ctx, failurePause) != nil {
+			return
+		}
+		if d, err := j.session.Job(ctx, client.Ref{ID: j.id}); err != nil || client.Terminal(d.GetJob().GetState()) {
+			return
+		}
+	}
+}
+
+// streamRows cannot use the client's Results, which expects rows in order.
+func (j *functionJob) streamRows(ctx context.Context) error {
+	request := &volleyv1.ListResultsRequest{JobId: j.id, Records: true, Follow: true}
+	stream, err := volleyv1.NewJobServiceClient(j.session.Aws().Conn()).ListResults(ctx, request)
+	for err == nil {
+		var batch *volleyv1.ListResultsResponse
+		batch, err = stream.Recv()
+		j.sendRows(batch.GetRows()...)
+	}
+	return err
+}
+
+func (j *functionJob) sendRows(records ...*volleyv1.Child) {
+	rows := make([]any, 0, 2*len(records))
+	for _, record := range records {
+		rows = append(rows, record.GetIndex(), json.RawMessage(cmp.Or(record.GetOutput(), "{}")))
+	}
+	if len(rows) > 0 {
+		j.link.Send("rows", rows)
+	}
+}
+
+// sendAllRecords makes up for streams that broke at the job's end, as when the owner of .volley exits with it.
+func (j *functionJob) sendAllRecords(ctx context.Context) {
+	for record, err := range j.session.Results(ctx, &volleyv1.ListResultsRequest{JobId: j.id, Records: true}) {
+		switch {
+		case err != nil:
+			j.link.Send("error", err.Error())
+		case record.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+			j.sendRows(record)
+		default:
+			j.link.Send("failures", []any{record.GetIndex(), record.GetStatusReason()})
+		}
+	}
+}
+
+// watchFailures leaves errors to the command, which watches the same job.
+func (j *functionJob) watchFailures(ctx context.Context) {
+	var seen *volleyv1.Job
+	sent := map[uint64]string{}
+	for job, err := range j.session.Watch(ctx, j.id, failurePause) {
+		if err != nil {
+			return
+		}
+		if job.GetCounts().GetFailed() != seen.GetCounts().GetFailed() {
+			j.terminateIfUnloadable(ctx, job)
+		}
+		ended, failed := client.Terminal(job.GetState()), job.GetRecords().GetFailed()
+		if failed > 0 && (ended || failed != seen.GetRecords().GetFailed()) {
+			err = j.sendFailures(ctx, sent)
+		}
+		seen, j.hasSentFailures = job, ended && err == nil
+	}
+}
+
+// sendFailures sends the errors of records that are not in sent, and adds them there.
+func (j *functionJob) sendFailures(ctx context.Context, sent map[uint64]string) error {
+	for record, err := range j.session.Client.Results(ctx, &volleyv1.ListResultsRequest{JobId: j.id, Records: true, OnlyRecordErrors: true}) {
+		if err != nil {
+			return err
+		}
+		if index, reason := record.GetIndex(), record.GetStatusReason(); sent[index] != reason {
+			sent[index] = reason
+			j.link.Send("failures", []any{index, reason})
+		}
+	}
+	return nil
+}
+
+// terminateIfUnloadable makes the last line of such a task the reason of the job, and the error of the command.
+func (j *functionJob) terminateIfUnloadable(ctx context.Context, job *volleyv1.Job) {
+	explanation, _ := j.session.Client.Explain(ctx, client.Ref{ID: j.id}) // tried again at the next failure
+	for _, group := range explanation.GetFailures() {
+		if group.GetExitCode() != exitCannotLoad || len(group.GetExamples()) == 0 {
+			continue
+		}
+		var stderr bytes.Buffer
+		task := client.ChildRef(job, group.GetExamples()[0])
+		_ = writeLogs(j.session.logs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: progress.TailBytes}), io.Discard, &stderr) // the message names the log
+		line := text.Clip(progress.LastLine(nil, stderr.Bytes()), maxLoadErrorBytes)
+		j.link.Send("error", fmt.Sprintf("%s (see `volley logs %s`)", line, task))
+		_ = j.session.Terminate(ctx, j.id, line) // it may have ended
+		return
+	}
+}

@@ -1,0 +1,172 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Maps of a function."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import queue
+import tempfile
+from collections.abc import Callable, Generator, Iterable, Iterator
+from pathlib import Path
+from typing import IO, Any, Literal
+
+from ._errors import VolleyError
+from ._job import Job
+from ._pickling import Classes, Failure, decode_value, encode_value, is_plain
+from ._progress import Display
+from ._sending import Shipment
+from ._survey import Survey
+from ._task import to_json
+from ._worker import is_async, serve_items, serve_items_concurrently
+
+_DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
+# A process gets its next task when the last call of this one has ended, so a task has several rounds of calls.
+_ROUNDS_PER_TASK = 8
+_MAX_ITEM_BYTES = 16 << 20
+_REDRAW_SECONDS = 0.1
+
+
+class ItemError(VolleyError):
+    """Stands for the result of the item at `index`, which has failed with `error`."""
+
+    index: int
+    error: BaseException
+
+
+def map(
+    fn: Callable[..., Any],
+    items: Iterable[Any],
+    *,
+    batch: int | None = None,
+    ordered: bool = True,
+    errors: Literal["raise", "return"] = "raise",
+    timeout: float | str | None = None,
+    **needs: Any,
+) -> Generator[Any, None, None]:
+    """Start fn(item) for each item that is not done yet, and yield all results. Closing the iterator ends the job.
+
+    A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
+    async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
+    `needs` are those of `sweep`.
+    """
+    if errors not in ("raise", "return"):
+        raise ValueError(f'errors is {errors!r}: want "raise" or "return"')
+    if batch is not None and (not isinstance(batch, int) or batch < 1):
+        raise ValueError(f"batch is {batch!r}: want a whole number from 1")
+    if hasattr(items, "columns"):
+        raise TypeError('a DataFrame iterates over its columns: give a column, or rows as from to_dict("records")')
+    results = _run_map(fn, items, batch, ordered, errors == "raise", {**needs, "timeout": timeout})
+    next(results)
+    return results
+
+
+def _run_map(
+    function: Any, items: Iterable[Any], batch: int | None, ordered: bool, raises: bool, needs: dict[str, Any]
+) -> Generator[Any, None, None]:
+    """Yield None once the job is submitted, and then the results."""
+    shipment = Shipment(function)
+    events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+    with tempfile.NamedTemporaryFile("w", prefix="volley-items-", suffix=".jsonl") as table:  # a large one is read in place
+        count = _write_items(table, items, shipment.survey)
+        if count == 0:
+            yield None
+            return
+        space = {"over": table.name, "serve": True}
+        entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
+        if is_async(function):
+            entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
+            space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
+        job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
+        try:
+            yield None
+            outcomes = _receive_outcomes(job, events, count, may_retry=bool(needs.get("retries") or needs.get("retry")))
+            classes = shipment.survey.classes
+            for index, outcome in _sort_outcomes(outcomes) if ordered else outcomes:
+                if type(outcome) is dict:
+                    yield decode_value("value", outcome, classes)
+                elif raises:
+                    raise _to_item_error(job, index, outcome, classes).error
+                else:
+                    yield _to_item_error(job, index, outcome, classes)
+        finally:
+            job.interrupt()
+
+
+def _write_items(table: IO[str], items: Iterable[Any], survey: Survey) -> int:
+    """Write a record for each item, and return their number."""
+    count, named = 0, survey.texts
+    stamp_path = functools.cache(_stamp_path)
+    for count, item in enumerate(items, 1):
+        texts: list[str] = []
+        if is_plain(item, texts):
+            record = {"item": item}
+        else:
+            survey.texts = set()
+            survey.digest(item)
+            texts, record = sorted(survey.texts), encode_value("item", item, survey.classes)
+        if texts and (paths := survey.find_paths(texts)):
+            # One level down, where volley does not take the paths for files that nobody watches.
+            record = {"watched": record, "files": survey.digest([stamp_path(path) for path in paths]).hex()[:32]}
+            named.update(path for path in paths if not os.path.isabs(path))
+        line = to_json(record)
+        if len(line) > _MAX_ITEM_BYTES:
+            raise ValueError(f"item {count - 1} has {len(line):,} bytes, and the most is 16 MiB: write a file, and pass its path")
+        table.write(line + "\n")
+    survey.texts = named
+    table.flush()
+    return count
+
+
+def _stamp_path(text: str) -> bytes:
+    """Return the names, sizes and times of a file, or of the files in a folder."""
+    path = Path(text).expanduser()
+    files = sorted(path.rglob("*")) if path.is_dir() and path.parent != Path("/") else [path]
+    return repr([(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files if os.path.isfile(file)]).encode()
+
+
+def _receive_outcomes(job: Job, events: queue.SimpleQueue[dict[str, Any]], count: int, may_retry: bool) -> Iterator[tuple[int, Any]]:
+    """Yield the index of each item once, with its row or the text of its error."""
+    missing = set(range(count))
+    undecided: dict[int, Any] = {}
+    display = Display()
+    while job._running_follower() or not events.empty():
+        with contextlib.closing(display):
+            if events.empty():
+                display.update(job._last_seen())
+            try:
+                event = events.get(timeout=_REDRAW_SECONDS)
+            except queue.Empty:
+                continue
+        flat = event.get("rows") or event.get("failures") or ()
+        for index, outcome in zip(flat[::2], flat[1::2], strict=True):
+            # The last waits for the job's end: zip() would drop the iterator after it, and so interrupt the job.
+            if len(missing) == 1 or (may_retry and "failures" in event):
+                undecided[index] = outcome
+            elif index in missing:
+                missing.remove(index)
+                yield index, outcome
+        if job._last_seen().ended and missing <= undecided.keys():
+            list(job.watch())  # for the command to exit
+    with contextlib.closing(display):
+        display.update(job._last_seen())
+    job.wait(check=not missing <= undecided.keys())
+    yield from ((index, undecided[index]) for index in sorted(missing))
+
+
+def _sort_outcomes(outcomes: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
+    early, turn = {}, 0
+    for index, outcome in outcomes:
+        early[index] = outcome
+        while turn in early:
+            yield turn, early.pop(turn)
+            turn += 1
+
+
+def _to_item_error(job: Job, index: int, text: str, classes: Classes) -> ItemError:
+    failure = Failure.parse(text)
+    error = ItemError(f"item {index}: {failure.summary}")
+    error.index = index
+    error.error = error.__cause__ = failure.to_exception(f"item {index} of job {job.id}", classes)
+    return error

@@ -1,0 +1,210 @@
+# SPDX-License-Identifier: Apache-2.0
+"""How functions, values and exceptions travel between a script and its tasks."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import functools
+import inspect
+import io
+import linecache
+import marshal
+import math
+import os
+import pickle
+import traceback
+import weakref
+from types import CodeType
+from typing import Any, ClassVar, NamedTuple
+
+import cloudpickle
+
+from ._errors import VolleyError
+
+# The classes of a script, by names that are the same in its next run. Values refer to them by those.
+Classes = dict[str, type]
+
+_MAX_JSON_DEPTH = 32
+_MAX_EXACT_INTEGER = 2**53
+# The parts of a record's error, of which a worker keeps 4 KiB.
+_MAX_SUMMARY_BYTES, _MAX_TRACE_BYTES, _MAX_EXCEPTION_BYTES = 500, 2400, 800
+_EXCEPTION_MARK = "\npickle: "
+
+_sent_classes: weakref.WeakSet[type] = weakref.WeakSet()
+
+
+class RemoteTraceback(Exception):
+    """The `__cause__` of an exception from a task, with its traceback there."""
+
+
+class RemoteError(VolleyError):
+    """Stands for an exception that could not travel, or for the end of the process that ran a call."""
+
+
+@functools.lru_cache(1024)
+def read_source(code: CodeType, filename: str) -> tuple[list[str], int]:
+    """Return the lines of a function and the number of the first. Equal code may be in several files."""
+    try:
+        return inspect.getsourcelines(code)
+    except Exception:  # typed at a prompt, generated, or edited since
+        return [], 1
+
+
+def _restore_code(data: bytes, lines: list[str], first: int) -> Any:
+    code = marshal.loads(data)
+    if lines and not os.path.exists(code.co_filename):
+        known = linecache.getlines(code.co_filename)
+        known += ["\n"] * (first - len(known))
+        known[first - 1 : first - 1 + len(lines)] = lines
+        linecache.cache[code.co_filename] = (0, None, known, code.co_filename)
+    return code
+
+
+def _restore_cached_function(function: Any, parameters: dict[str, Any]) -> Any:
+    return functools.lru_cache(**parameters)(function)
+
+
+class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Adds to cloudpickle the source lines for tracebacks, and the caches of functools."""
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, CodeType):
+            return _restore_code, (marshal.dumps(value), *read_source(value, value.co_filename))
+        if isinstance(value, functools._lru_cache_wrapper) and super().reducer_override(value.__wrapped__) is not NotImplemented:
+            is_importable = value.__module__ != "__main__" and "<" not in value.__wrapped__.__qualname__
+            return NotImplemented if is_importable else (_restore_cached_function, (value.__wrapped__, value.cache_parameters()))
+        if isinstance(value, functools.cached_property):  # has a lock before Python 3.12
+            return type(value), (value.func,), {"attrname": value.attrname}
+        if isinstance(value, type):
+            _sent_classes.add(value)
+        return super().reducer_override(value)
+
+
+class _ValuePickler(Pickler):
+    class_names: dict[int, str]
+
+    def persistent_id(self, value: object) -> str | None:
+        return self.class_names.get(id(value))
+
+
+class _ValueUnpickler(pickle.Unpickler):
+    classes: Classes
+
+    def persistent_load(self, name: str) -> type:
+        return self.classes[name]
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = super().find_class(module, name)
+        if (module, name) == ("cloudpickle.cloudpickle", "_class_setstate"):  # would give the script's class the task's globals
+            return lambda kind, state: kind if kind in _sent_classes else found(kind, state)
+        return found
+
+
+class CallUnpickler(pickle.Unpickler):
+    """Gives the functions of all calls of an Executor one set of globals, as the standard executors have."""
+
+    script_globals: ClassVar[dict[str, Any]] = {"__name__": "__main__"}
+    initialized: ClassVar[set[str]] = set()
+    """The globals that the initializer has used. Calls do not replace them with the script's values."""
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = super().find_class(module, name)
+
+        def set_state(function: Any, state: Any) -> None:
+            for key in self.initialized if function.__globals__ is self.script_globals else ():
+                state[1]["__globals__"].pop(key, None)
+            found(function, state)
+
+        if (module, name) == ("cloudpickle.cloudpickle", "_make_function"):
+            return lambda code, base, *rest: found(code, self.script_globals if base.get("__name__") == "__main__" else base, *rest)
+        return set_state if (module, name) == ("cloudpickle.cloudpickle", "_function_setstate") else found
+
+
+def dumps(value: object, classes: Classes | None = None) -> bytes:
+    file = io.BytesIO()
+    pickler = _ValuePickler(file) if classes else Pickler(file)
+    pickler.class_names = {id(kind): name for name, kind in (classes or {}).items()}
+    pickler.dump(value)
+    return file.getvalue()
+
+
+def loads(data: bytes, classes: Classes | None = None) -> Any:
+    unpickler = _ValueUnpickler(io.BytesIO(data))
+    unpickler.classes = classes or {}
+    return unpickler.load()
+
+
+def is_plain(value: Any, texts: list[str], depth: int = 0) -> bool:
+    """Report whether JSON gives a value back as it is, and add its texts, other than keys, to `texts`."""
+    kind = type(value)
+    if kind is str:
+        texts.append(value)
+        return bool(value.isascii() or value.encode(errors="replace").decode() == value)
+    if kind is int:
+        return bool(abs(value) <= _MAX_EXACT_INTEGER)
+    if kind is dict and depth < _MAX_JSON_DEPTH:
+        for key, member in value.items():
+            if type(key) is not str or not key.isprintable() or not is_plain(member, texts, depth + 1):
+                return False
+        return True
+    if kind is list and depth < _MAX_JSON_DEPTH:
+        return all(is_plain(member, texts, depth + 1) for member in value)
+    return value is None or kind is bool or (kind is float and math.isfinite(value))
+
+
+def encode_value(column: str, value: object, classes: Classes) -> dict[str, Any]:
+    """Return a record or row that has the value as JSON if that is exact, else as a pickle."""
+    return {column: value} if is_plain(value, []) else {column + "Pickle": base64.b64encode(dumps(value, classes)).decode()}
+
+
+def decode_value(column: str, row: dict[str, Any], classes: Classes) -> Any:
+    row = row.get("watched", row)
+    return row[column] if column in row else loads(base64.b64decode(row[column + "Pickle"]), classes)
+
+
+class Failure(NamedTuple):
+    """An exception in a form that can always be sent. `exception` is its pickle, or empty."""
+
+    summary: str
+    trace: str = ""
+    exception: bytes = b""
+
+    @classmethod
+    def capture(cls, error: BaseException, classes: Classes | None = None) -> Failure:
+        summary, data = type(error).__name__, b""
+        with contextlib.suppress(Exception):
+            summary = " ".join(f"{summary}: {error}".splitlines())
+            data = dumps(error, classes)
+        return cls(summary, format_trace(error), data)
+
+    @classmethod
+    def parse(cls, text: str) -> Failure:
+        head, mark, data = text.rpartition(_EXCEPTION_MARK)
+        summary, _, trace = (head if mark else text).partition("\n")
+        return cls(summary, trace, base64.b64decode(data) if mark else b"")
+
+    def to_text(self) -> str:
+        """Return the error of a record."""
+        summary, trace = self.summary.encode(errors="replace"), self.trace.encode(errors="replace")
+        if len(trace) > _MAX_TRACE_BYTES:
+            trace = trace[: _MAX_TRACE_BYTES // 2] + b"\n  ...\n" + trace[-_MAX_TRACE_BYTES // 2 :]
+        data = base64.b64encode(self.exception if len(self.exception) <= _MAX_EXCEPTION_BYTES else b"")
+        return (summary[:_MAX_SUMMARY_BYTES] + b"\n" + trace + _EXCEPTION_MARK.encode() + data).decode(errors="ignore")
+
+    def to_exception(self, place: str, classes: Classes | None = None) -> BaseException:
+        error: BaseException
+        try:
+            error = loads(self.exception, classes)
+        except Exception:
+            error = RemoteError(self.summary)
+        error.__cause__ = RemoteTraceback(f"in {place}\n{self.trace}".rstrip())
+        return error
+
+
+def format_trace(error: BaseException) -> str:
+    """Return a traceback that begins in the user's code."""
+    frames = error.__traceback__
+    while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
+        frames = frames.tb_next
+    return "".join(traceback.format_exception(type(error), error, frames)).rstrip()

@@ -1,0 +1,194 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Makes a job of a function."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import functools
+import importlib.machinery
+import importlib.util
+import io
+import marshal
+import os
+import pickle
+import re
+import shlex
+import sys
+import threading
+import warnings
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import cloudpickle
+
+from ._errors import VolleyError
+from ._follower import EventHandler
+from ._job import Job, start
+from ._pickling import dumps
+from ._survey import Survey
+from ._task import in_task
+from ._worker import EXIT_CANNOT_LOAD
+
+# Holds a function during its submit. Inputs must be in the project, and outside .volley.
+_FOLDER = ".volley-function"
+_WARN_BYTES, _MAX_BYTES = 10_000_000, 64 << 20
+_VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
+_OWN_KEYS = ("command", "run", "sweep", "map", "array", "steps", "schedule")
+
+# Any Python can run this as far as the comparison.
+_MAIN = f"""import os, sys
+if "%d.%d" % sys.version_info[:2] != "{_VERSION}":
+    sys.stderr.write("the script has Python {_VERSION}, but node %s has %d.%d: install {_VERSION} there, or name it with python=\\n"
+                     % ((os.environ["VOLLEY_NODE"],) + sys.version_info[:2]))
+    sys.exit({EXIT_CANNOT_LOAD})
+def never_called():
+    import volley_function_uses
+sys.path.insert(0, os.path.abspath("{_FOLDER}/runtime.zip"))
+if __name__ == "__main__":
+    from volley._worker import main
+    main("{_FOLDER}/function.pickle")
+"""
+
+
+def to_job_keys(name: str, needs: dict[str, Any]) -> dict[str, Any]:
+    """Translate the short forms among `needs`. The others are keys of a job file, which volley checks."""
+    keys: dict[str, Any] = {"name": name} | {key: value for key, value in needs.items() if value is not None and value != ()}
+    for key in keys.keys() & _OWN_KEYS:
+        raise TypeError(f"{key}= is not for a function: use volley.run")
+    resources = {key: keys.pop(key) for key in ("cpu", "memory", "gpu") if key in keys}
+    if resources:
+        keys["resources"] = {**keys.get("resources", {}), **resources}
+    retries = keys.pop("retries", 0)
+    if retries:
+        keys["retry"] = {"attempts": retries + 1, "rules": [{"onExitCode": EXIT_CANNOT_LOAD, "action": "EXIT"}]}
+    if isinstance(keys.get("timeout"), int | float):
+        keys["timeout"] = f"{keys['timeout']:.3f}s"
+    if isinstance(keys.get("inputs"), str | os.PathLike):
+        keys["inputs"] = [keys["inputs"]]
+    return keys
+
+
+def name_function(function: Any) -> str:
+    function = function.func if isinstance(function, functools.partial) else function
+    return re.sub(r"[^A-Za-z0-9_]", "", getattr(function, "__name__", type(function).__name__)).strip("_")[:100] or "function"
+
+
+class Shipment:
+    """A function on its way to tasks."""
+
+    def __init__(self, function: object) -> None:
+        if not callable(function):
+            raise TypeError(f"want a function or a class, not a {type(function).__name__}")
+        self.survey, self._function = Survey(), function
+        try:
+            self._digest = self.survey.digest(function)
+        except (TypeError, pickle.PicklingError) as error:
+            raise TypeError(f"{name_function(function)} cannot be sent: {error}{self._advise_on_variables()}") from error
+        self._class_count = len(self.survey.classes)
+
+    def start(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object, on_event: EventHandler | None = None) -> Job:
+        """Submit a job with the keys of `needs` and `own`, whose tasks call entry(function, classes)."""
+        keys = to_job_keys(name_function(self._function), needs) | own
+        on, fresh, version, workdir = (keys.pop(key, None) for key in ("on", "fresh", "version", "workdir"))
+        keys["run"] = _to_launch_script(keys.pop("python", None))
+        env = keys["env"] = dict(keys.get("env", {}))
+        env["PYTHONPATH"] = os.pathsep.join(filter(None, [*_find_import_roots(), env.get("PYTHONPATH")]))
+        if workdir is not None:
+            workdir = os.path.abspath(workdir)
+        if keys.get("reuse") is not False:
+            reuse = keys["reuse"] = dict(keys["reuse"]) if isinstance(keys.get("reuse"), dict) else {}
+            of_items = list(self.survey.classes.values())[self._class_count :]
+            code = [self._digest, of_items] if version is None else repr(version).encode()
+            reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
+            reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
+        files = {
+            "main.py": _MAIN.encode(),
+            "runtime.zip": _pack_runtime(),
+            "function.pickle": self._pickle_with(entry, workdir),
+            "volley_function_uses.py": self.survey.program().encode(errors="replace"),
+        }
+        keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
+        with _staged(files):
+            job = start(keys, fresh=bool(fresh), on=on, operation=operation, on_event=on_event)
+        if on_event and job._follower:  # the caller turns failures into exceptions
+            job._follower._quiet = True
+        return job
+
+    def _pickle_with(self, entry: object, workdir: str | None) -> bytes:
+        data = dumps((entry, self._function, self.survey.classes, workdir))
+        if len(data) >= _WARN_BYTES:
+            message = f"{name_function(self._function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
+            if len(data) > _MAX_BYTES:
+                raise VolleyError(f"{message}. The most is 64 MiB")
+            warnings.warn(message, stacklevel=4)
+        return data
+
+    def _advise_on_variables(self) -> str:
+        """Name the variable that cannot be pickled, or else the largest."""
+        sizes: dict[str, float] = {}
+        for name, value in self.survey.variables.items():
+            if not isinstance(value, type) and not hasattr(value, "__code__"):
+                sizes[name] = float("inf")
+                with contextlib.suppress(Exception):
+                    sizes[name] = len(dumps(value))
+        cause = f"; see its variable `{max(sizes, key=sizes.__getitem__)}`" if sizes else ""
+        return f"{cause}. Create or load that in the function, or in the __init__ of a class"
+
+
+def _to_launch_script(python: str | None) -> str:
+    """Prefer the script's own interpreter, and on a node that lacks it one of the same version."""
+    own = shlex.quote(os.fspath(python or sys.executable))
+    lines = ["# The arguments of a sweep are in $VOLLEY_PARAMS.", f"if command -v {own} >/dev/null; then exec {own} {_FOLDER}/main.py; fi"]
+    if python is None:
+        lines += [f"if {name} -V >/dev/null 2>&1; then exec {name} {_FOLDER}/main.py; fi" for name in (f"python{_VERSION}", "python3")]
+    return "\n".join([*lines, f'echo "node $VOLLEY_NODE has no" {own} >&2', f"exit {EXIT_CANNOT_LOAD}"])
+
+
+def _find_import_roots() -> list[str]:
+    """Return the folders of sys.path that are not the interpreter's. Those nearby are relative, so their modules are sent."""
+    roots = []
+    for path in (Path(entry).resolve() for entry in sys.path):
+        is_installed = any(re.fullmatch(r"python3\.\d+t?|(site|dist)-packages", part) for part in path.parts)
+        if path.is_dir() and not is_installed and path != Path(__file__).resolve().parent.parent:
+            relative = os.path.relpath(path)
+            roots.append(str(path) if relative.startswith("../..") else relative)
+    return list(dict.fromkeys(roots))
+
+
+@functools.cache
+def _pack_runtime() -> bytes:
+    """Return this package and cloudpickle, compiled, so that nodes need neither."""
+    header = importlib.util.MAGIC_NUMBER + bytes(12)  # of a .pyc: no flags, time or size
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w") as archive:
+        for package in (Path(__file__).parent, Path(cloudpickle.__file__).parent):
+            for source in sorted(package.glob("*.py")):
+                code = importlib.machinery.SourceFileLoader(source.stem, str(source)).get_code(source.stem)
+                archive.writestr(zipfile.ZipInfo(f"{package.name}/{source.name}c"), header + marshal.dumps(code))
+    return file.getvalue()
+
+
+_thread_locks: dict[int, threading.Lock] = {}  # by process: a fork may copy one that is held
+
+
+@contextlib.contextmanager
+def _staged(files: dict[str, bytes]) -> Iterator[None]:
+    """Put files into the folder, which the scripts of a project use in turn."""
+    folder = Path(_FOLDER).absolute()
+    if in_task() and not os.path.exists(__file__):  # from runtime.zip
+        raise VolleyError('a sent function cannot send functions; if an import does so, guard it with `if __name__ == "__main__"`')
+    folder.mkdir(exist_ok=True)
+    with _thread_locks.setdefault(os.getpid(), threading.Lock()), open(folder / ".gitignore", "ab", buffering=0) as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        if lock.tell() == 0:
+            lock.write(b"*\n")
+        try:
+            for name, data in files.items():
+                (folder / name).write_bytes(data)
+            yield
+        finally:
+            for name in files:
+                (folder / name).unlink(missing_ok=True)

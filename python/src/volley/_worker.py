@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The program of a task that runs a function."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import io
+import json
+import os
+import signal
+import sys
+import time
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, NoReturn
+
+from . import _task
+from ._errors import VolleyError
+from ._pickling import CallUnpickler, Classes, Failure, decode_value, dumps, encode_value, format_trace, loads
+from ._task import Channel, Stopped, to_json
+
+# EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
+EXIT_CANNOT_LOAD = 78
+# Results wait for those of their batch until a call ends this long after the last answer.
+_ANSWER_SECONDS = 0.05
+_MAX_ROW_BYTES, _MAX_RESULT_BYTES = 1 << 20, 64 << 10
+
+
+@contextlib.contextmanager
+def _exit_unless_loaded() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        failure = Failure.capture(error)
+        print(f"{failure.trace}\nnode {os.environ['VOLLEY_NODE']} cannot load the function: {failure.summary}", file=sys.stderr)
+        sys.exit(EXIT_CANNOT_LOAD)
+
+
+def main(path: str) -> None:
+    with _exit_unless_loaded():
+        entry, function, classes, workdir = loads(Path(path).read_bytes())
+        os.chdir(workdir or ".")
+        if is_callable_class(function):
+            function = function()
+    try:
+        entry(function, classes)
+    except Exception as error:
+        sys.exit(format_trace(error))  # the interpreter's own would lack the source lines
+
+
+def is_callable_class(function: object) -> bool:
+    return isinstance(function, type) and any("__call__" in vars(base) for base in function.__mro__)
+
+
+def is_async(function: Any) -> bool:
+    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(function.__call__)
+
+
+def _await_result(value: Any) -> Any:
+    if not inspect.iscoroutine(value):
+        return value
+    import asyncio
+
+    return asyncio.run(value)
+
+
+def _raise_stopped(number: int, frame: object) -> NoReturn:
+    raise Stopped(128 + number)
+
+
+def run_point(function: Any, classes: Classes, *, may_stop: bool) -> None:
+    """Run one point of a sweep."""
+    if may_stop:
+        signal.signal(signal.SIGTERM, _raise_stopped)
+    value = _await_result(function(**json.loads(os.environ.get("VOLLEY_PARAMS", "{}"))))
+    if value is not None:
+        text = to_json(dict(value) if isinstance(value, Mapping) else {os.environ["RESULT_COLUMN"]: value})
+        if len(text) > _MAX_RESULT_BYTES:
+            raise ValueError(f"the result has {len(text):,} bytes, and the most is 64 KiB: write a file, and name it in outputs=")
+        Path(os.environ["VOLLEY_RESULTS_JSON"]).write_text(text)
+
+
+def _encode_row(value: object, classes: Classes) -> str:
+    row = to_json(encode_value("value", value, classes))
+    if len(row) > _MAX_ROW_BYTES:
+        raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file, and return its path")
+    return row
+
+
+def _log_failure(error: Exception, classes: Classes) -> str:
+    """Print the whole traceback, and return the error of the record."""
+    failure = Failure.capture(error, classes)
+    print(failure.trace, file=sys.stderr)
+    return failure.to_text()
+
+
+def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
+    """Run the items of a map, one after the other."""
+    channel = Channel()
+    channel.send(to_json({"next": batch}))
+    while "records" in (reply := channel.receive()):
+        answers: list[str] = []
+        size, due = 0, time.monotonic() + _ANSWER_SECONDS
+        for number, record in enumerate(reply["records"], reply["first"]):
+            if answers and (size > _MAX_ROW_BYTES or time.monotonic() > due):
+                channel.send(f'{{"done":[{",".join(answers)}]}}')
+                answers, size, due = [], 0, time.monotonic() + _ANSWER_SECONDS
+            try:
+                answer = f"[{number},{_encode_row(_await_result(function(decode_value('item', record, classes))), classes)}]"
+            except Exception as error:
+                answer = to_json([number, None, _log_failure(error, classes)])
+            answers.append(answer)
+            size += len(answer)
+        channel.send(f'{{"done":[{",".join(answers)}],"next":{batch}}}')
+    if "error" in reply:
+        raise VolleyError(reply["error"])
+
+
+def serve_items_concurrently(function: Any, classes: Classes, *, batch: int) -> None:
+    """Run the items of a map, with `batch` calls of an async function in flight."""
+    import asyncio
+
+    from ._items import items
+
+    async def serve() -> None:
+        async for one in items():
+            try:
+                one.done([json.loads(_encode_row(await function(decode_value("item", one[0], classes)), classes))])
+            except Exception as error:
+                one.fail(_log_failure(error, classes))
+
+    async def serve_all() -> None:
+        await asyncio.gather(*(serve() for _ in range(batch)))
+
+    asyncio.run(serve_all())
+
+
+def run_call(call: bytes, *, is_initializer: bool = False) -> bytes:
+    """Run a pickled call of an Executor, and return the pickle of its result or Failure."""
+    try:
+        value = _await_result(CallUnpickler(io.BytesIO(call)).load()())
+        if is_initializer:
+            CallUnpickler.initialized.update(CallUnpickler.script_globals)
+        return dumps(None if is_initializer else value)
+    except BaseException as error:
+        return dumps(Failure.capture(error))
+
+
+def unpack_outcome(data: bytes, place: str) -> Any:
+    outcome = loads(data)
+    if isinstance(outcome, Failure):
+        raise outcome.to_exception(place)
+    return outcome
+
+
+def serve_calls(address: str) -> None:
+    """Run the calls of an Executor on this machine. The first is its initializer."""
+    from multiprocessing.connection import Client
+
+    with _exit_unless_loaded():
+        script = Client(address)
+    with contextlib.suppress(EOFError, ConnectionError):
+        sys.path[:] = script.recv()
+        script.send_bytes(run_call(script.recv_bytes(), is_initializer=True))
+        while True:
+            script.send_bytes(run_call(script.recv_bytes()))
+
+
+def run_remote_call(function: object, classes: Classes, *, initializer: bytes, call: bytes, output: str) -> None:
+    """Run one call of an Executor, and leave its outcome in a file."""
+    path = Path(os.environ["VOLLEY_WORKDIR"], output)
+    with _exit_unless_loaded():
+        unpack_outcome(run_call(initializer, is_initializer=True), "the initializer")
+    path.write_bytes(run_call(call))
+
+
+def run_trial(function: Any, params: dict[str, Any]) -> tuple[Any, list[dict[str, Any]]]:
+    """Return the result of a trial of `optimize`, and what it has reported."""
+    _task.trial_reports = []
+    return _await_result(function(**params)), _task.trial_reports

@@ -1,0 +1,281 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Functions and the calls in a task, against the real program."""
+
+import asyncio
+import concurrent.futures
+import dataclasses
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+import pytest
+
+import volley
+from volley import _sending
+from volley._connection import call
+
+EXAMPLES = re.findall(r"```python\n(.*?)```", (Path(__file__).parents[2] / "docs/python-functions.md").read_text(), re.S)
+
+
+def run_script(text, stdin=""):
+    Path("script.py").write_text(text)
+    return subprocess.check_output([sys.executable, "-B", "script.py"], input=stdin, text=True)
+
+
+@pytest.mark.parametrize("example", [text for text in EXAMPLES if not text.startswith("#")], ids=lambda _: "example")
+def test_documented_script(example):
+    exec(example, {"__name__": "__main__"})
+
+
+@pytest.mark.parametrize("example", [text for text in EXAMPLES if text.startswith("#")], ids=lambda text: text.split()[1])
+def test_documented_program_by_hand_and_in_a_job(example):
+    records = '{"text": "good"}\n{"text": "bad"}\n'
+    assert sorted(run_script(example, records).split()) == ['{"label":0}', '{"label":1}']
+    Path("in.jsonl").write_text(records)
+    call("limit", "create", "api", "--concurrency", "1")
+    space = {"over": "in.jsonl", "serve": True, "shard": {"rows": 500}}
+    job = volley.run({"command": [sys.executable, "script.py"], "map": space, "env": {"PYTHONPATH": Path(volley.__file__).parents[1]}})
+    assert [row["label"] for row in job.results()] == [1, 0]
+
+
+def test_other_calls_by_hand(capsys):
+    volley.report(3, loss=0.5)
+    assert capsys.readouterr().err == "step 3: loss=0.5\n"
+    assert volley.checkpoint_dir().samefile("checkpoint") and volley.commit() is None
+
+
+def test_values_come_back_as_they_were_also_when_reused():
+    @dataclasses.dataclass
+    class Point:
+        x: int
+
+    values = [1, "1", 1.0, True, None, "", 1, (1, 2), {1: 2}, {"error": "x"}, float("inf"), 2**80, "\ud800é", Point(1), [], -0.0]
+    values += [{"a": 1, "b": 2}, {"b": 2, "a": 1}]
+    for items in values, values[::-1], []:
+        results = list(volley.map(lambda value: value, items))
+        assert results == items and repr(results) == repr(items)
+    assert volley.job("lambda").progress.reused == len(values)
+
+
+def test_items_fail_alone():
+    class Odd(Exception):
+        def __init__(self, first, second):  # cannot be unpickled
+            super().__init__(first)
+
+    def work(kind):
+        if kind == "odd":
+            raise Odd("a", "b")
+        return os._exit(3) if kind == "crash" else {"good": 1, "large": "x" * 2**20}[kind]
+
+    good, missing, odd, crash, large = volley.map(work, ["good", "missing", "odd", "crash", "large"], errors="return")
+    assert good == 1 and missing.index == 1 and isinstance(missing.error, KeyError)
+    assert isinstance(odd.error, volley.RemoteError) and 'raise Odd("a", "b")' in str(odd.error.__cause__)
+    assert "exit code 3" in str(crash) and "1 MiB" in str(large)
+
+
+def test_error_is_raised_while_other_items_run():
+    with pytest.raises(ZeroDivisionError):
+        list(volley.map(lambda n: 1 / n and signal.pause(), [0, 1]))
+    assert volley.job("lambda").state == "FAILED"
+
+
+def test_retry_hides_the_first_failure():
+    assert list(volley.map(lambda n: n // (int(os.environ["VOLLEY_ATTEMPT"]) - 1), [7], retries=1)) == [7]
+
+
+def test_async_calls_are_in_flight_together():
+    started = []
+
+    async def meet(number):
+        started.append(number)
+        while len(started) < 50:
+            await asyncio.sleep(0.01)
+        return number
+
+    assert sorted(volley.map(meet, range(50), batch=50, ordered=False)) == list(range(50))
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "helper.read()",
+        *(
+            pytest.param(expression, marks=pytest.mark.long)
+            for expression in (
+                "open(f'{FOLDER}/{item}.txt').read()",
+                "open(os.path.join(CONFIG['folder'], item + '.txt')).read()",
+                "(ROOT / 'data' / 'n.txt').read_text()",
+                "(Path(__file__).parent / 'data' / 'n.txt').read_text()",
+                "open(glob.glob(CONFIG['glob'])[0]).read()",
+                "__import__('helper').read()",
+            )
+        ),
+    ],
+)
+def test_changed_file_runs_again(expression):
+    Path("data").mkdir()
+    Path("helper.py").write_text("def read(): return open('data/n.txt').read()")
+    script = f"""
+import glob, os, helper, volley
+from pathlib import Path
+FOLDER, ROOT, CONFIG = "data", Path.cwd(), {{"folder": "data"}} if {"folder" in expression} else {{"glob": "data/*.txt"}}
+def work(item):
+    return {expression} + os.environ["VOLLEY_JOB_ID"]
+print(*volley.map(work, ["n"]))
+"""
+    Path("data/n.txt").write_text("a")
+    assert run_script(script) == run_script(script if "__file__" in expression else "# moved\n" + script) == "a1\n"
+    Path("data/n.txt").write_text("b")
+    assert run_script(script) == "b3\n"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("spell", [str, Path, os.path.abspath, lambda name: Path(name).absolute()])
+def test_changed_file_of_an_item_runs_again(spell):
+    for text in "a", "bb":
+        Path("n.txt").write_text(text)
+        assert list(volley.map(lambda path: Path(path).read_text(), [spell("n.txt")])) == [text]
+
+
+def test_killed_script_continues():
+    script = """
+import os, signal, volley
+def work(n):
+    if n == 2 and os.environ["VOLLEY_JOB_ID"] == "1":
+        signal.pause()
+    return n, os.environ["VOLLEY_JOB_ID"]
+for n, job in volley.map(work, range(3)):
+    print(job)
+    if n == 1 and input() == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+"""
+    with pytest.raises(subprocess.CalledProcessError, match="SIGKILL"):
+        run_script(script, "kill")
+    assert run_script(script, "go on").split() == ["1", "1", "2"]
+
+
+@pytest.mark.parametrize("count", [1, 5000])
+def test_other_python_ends_the_job(monkeypatch, count):
+    monkeypatch.setattr(_sending, "_MAIN", _sending._MAIN.replace(_sending._VERSION, "3.1"))
+    with pytest.raises(volley.VolleyError, match=r"the script has Python 3\.1, but node"):
+        list(volley.map(abs, range(count)))
+    with pytest.raises(volley.VolleyError, match=r"the script has Python 3\.1, but node"):
+        volley.sweep(lambda n: n, {"n": {"repeat": count}}).wait()
+
+
+def test_sweep_resumes_from_its_commit_and_logs_the_source():
+    def train(rate):
+        state = volley.checkpoint_dir() / "state"
+        if not state.exists():
+            state.write_text(repr(rate))
+            volley.commit(1, loss=2)
+            os.kill(os.getpid(), signal.SIGKILL)
+        return {"saved": state.read_text(), "inverse": 1 / rate}
+
+    job = volley.sweep(train, [{"rate": 2.0}, {"rate": 0}], checkpoint={}, retries=1)
+    assert job.results()[0]["saved"] == "2.0"
+    assert "1 / rate" in job.logs(1)
+
+
+@pytest.mark.long
+def test_stop_rule_raises_stopped():
+    def train(loss):
+        try:
+            volley.report(1, loss=loss)
+            while loss == 9:
+                time.sleep(0.1)
+            volley.report(5, loss=loss)
+        except volley.Stopped:
+            print("given up")
+            raise
+
+    job = volley.sweep(train, {"loss": [3, 2, 1, 9]}, metric="min loss", stop="asha", concurrency=1)
+    assert job.results()[3]["state"] == "STOPPED" and "given up" in job.logs(3)
+
+
+def test_limit_is_kept_and_a_cancelled_wait_holds_nothing():
+    async def work(name):
+        shared, inside = volley.limit(name), []
+
+        async def count_holders():
+            async with shared as permit:
+                inside.append(permit)
+                await asyncio.sleep(0.01)
+                permit.report(200)
+                inside.remove(permit)
+                return len(inside) + 1
+
+        with shared:
+            waiter = asyncio.create_task(count_holders())
+            await asyncio.sleep(0)
+            waiter.cancel()
+        return await asyncio.gather(*(count_holders() for _ in range(3)))
+
+    call("limit", "create", "api", "--concurrency", "1")
+    holders, unknown = volley.map(work, ["api", "nope"], errors="return")
+    assert holders == [1, 1, 1] and "nope" in str(unknown)
+
+
+@pytest.mark.parametrize("needs", [{}, pytest.param({"timeout": 600}, marks=pytest.mark.long)], ids=["warm", "jobs"])
+def test_executor(needs, capsys):
+    script = {"__name__": "__main__"}
+    exec("model = None\ndef load(n):\n global model; model = n\ndef divide(n): return model / n", script)
+    with volley.Executor(1, initializer=script["load"], initargs=[8], **needs) as pool:
+        assert isinstance(pool.submit(os._exit, 1).exception(), volley.VolleyError)
+        assert pool.submit(script["divide"], 2).result() == 4
+        assert "in divide" in str(pool.submit(script["divide"], 0).exception().__cause__)
+        assert isinstance(pool.submit(threading.Lock).exception(), TypeError)
+        assert isinstance(pool.submit(id, threading.Lock()).exception(), TypeError)
+        pool.submit(print, "hello")
+    assert "hello" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("options", [{"initializer": json.loads, "initargs": ["{"]}, {"cpus": 2}])
+def test_broken_executor_fails_its_calls(options):
+    with volley.Executor(1, **options) as pool, pytest.raises(concurrent.futures.BrokenExecutor, match=r"JSONDecodeError|cpus"):
+        pool.submit(abs, 1).result()
+
+
+def test_ctrl_c_stops_running_calls():
+    os.mkfifo("started")
+    with pytest.raises(KeyboardInterrupt), volley.Executor(1) as pool:
+        calls = [pool.submit(lambda: (Path("started").write_text(""), signal.pause())) for _ in range(2)]
+        Path("started").read_text()
+        raise KeyboardInterrupt
+    assert all(future.exception() for future in calls)
+
+
+def test_optimize_takes_reports_and_failures():
+    import optuna
+
+    study = optuna.create_study()
+    for x in 2, 0:
+        study.enqueue_trial({"x": x})
+    space = {"x": optuna.distributions.IntDistribution(0, 2)}
+    with pytest.raises(ZeroDivisionError):
+        volley.optimize(study, lambda x: volley.report(4, loss=1 / x), space, trials=5, workers=1)
+    assert [(t.state.name, t.value, t.intermediate_values) for t in study.trials] == [("COMPLETE", 0.5, {4: 0.5}), ("FAIL", None, {})]
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"),
+    [
+        (lambda: volley.map([1], abs), "want a function"),
+        (lambda: volley.map(abs, [1], batch=0), "batch is 0"),
+        (lambda: volley.map(abs, [1], errors="skip"), "errors is"),
+        (lambda: volley.map(abs, [1], array=2), "array="),
+        (lambda: volley.sweep(lambda lr: 0, {"rate": [1]}), "'lr'"),
+        (lambda: volley.sweep(lambda lr: 0, {"lr": [1]}, metric="loss"), "min NAME"),
+        (lambda: volley.report({"loss": 1}), "by name"),
+        (lambda: volley.report(loss="low"), "not a number"),
+    ],
+)
+def test_mistakes_are_named(mistake, message):
+    with pytest.raises((TypeError, ValueError), match=message):
+        mistake()

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What changes the identity of a function."""
+
+import os
+import subprocess
+import sys
+import threading
+
+import pytest
+
+from volley._sending import Shipment
+from volley._survey import Survey
+
+SCRIPT = """
+import abc, dataclasses, enum, functools, re, typing
+WORDS = {"a", "b", "c", ("d", 10)}
+PATTERN = re.compile("11")
+UNUSED = 99
+class Color(enum.Enum):
+    RED = 12
+@dataclasses.dataclass
+class Config(typing.Generic[typing.TypeVar("T")]):
+    depth: int = 13
+    @property
+    def width(self): return 14
+    @functools.cached_property
+    def height(self): return 15
+class Base(abc.ABC):
+    @staticmethod
+    def offset(): return 16
+class Model(Base): pass
+@functools.cache
+def helper(n): return helper(n - 1) if n else 17
+def make(scale):
+    def work(x=18, *, y=19):
+        return [scale * 20 for _ in WORDS], PATTERN, Color.RED, CONFIG, Model, helper(x), x in {"p", "q", 21}
+    return work
+CONFIG = Config(22)
+work = functools.partial(make(23), 24)
+"""
+
+
+def identify(script):
+    variables = {"__name__": "__main__"}
+    exec(script, variables)
+    return Survey().digest(variables["work"])
+
+
+@pytest.mark.parametrize("number", range(10, 25))
+def test_every_value_that_is_used_counts(number):
+    assert identify(SCRIPT.replace(str(number), "77")) != identify(SCRIPT)
+
+
+def test_place_and_other_code_do_not_count():
+    assert identify(SCRIPT.replace("\n", "\n# note\n").replace("99", "77")) == identify(SCRIPT)
+
+
+def test_processes_agree():
+    command = [sys.executable, "-c", SCRIPT + "from volley._survey import Survey; print(Survey().digest(work))"]
+    assert len({subprocess.check_output(command, env={**os.environ, "PYTHONHASHSEED": seed}) for seed in "12"}) == 1
+
+
+def test_variable_that_cannot_be_sent_is_named():
+    text, guard = "x" * 100, threading.Lock()
+    with pytest.raises(TypeError, match="`guard`"):
+        Shipment(lambda: (text, guard))
