@@ -113,6 +113,7 @@ def test_async_calls_are_in_flight_together():
                 "(ROOT / 'data' / 'n.txt').read_text()",
                 "(Path(__file__).parent / 'data' / 'n.txt').read_text()",
                 "open(glob.glob(CONFIG['glob'])[0]).read()",
+                "other.read_in(FOLDER)",
                 "__import__('helper').read()",
             )
         ),
@@ -121,8 +122,9 @@ def test_async_calls_are_in_flight_together():
 def test_changed_file_runs_again(expression):
     Path("data").mkdir()
     Path("helper.py").write_text("def read(): return open('data/n.txt').read()")
+    Path("other.py").write_text("def read_in(folder): return open(folder + '/n.txt').read()")
     script = f"""
-import glob, os, helper, volley
+import glob, os, helper, other, volley
 from pathlib import Path
 FOLDER, ROOT, CONFIG = "data", Path.cwd(), {{"folder": "data"}} if {"folder" in expression} else {{"glob": "data/*.txt"}}
 def work(item):

@@ -57,8 +57,9 @@ class Survey:
     def program(self) -> str:
         """Return Python that imports and names all that the values do. It is read, and never run."""
         imports = [f"import {name}" for name in sorted(self.modules) if name.partition(".")[0] not in ("", "__main__", __package__)]
-        paths = [f"use({path!r})" for path in sorted(self.find_paths(self.texts))]
-        return "\n".join([*imports, "import pathlib", *self._statements, *paths, ""])
+        source = "\n".join(self._statements)
+        paths = [_to_access(path) for path in sorted(self.find_paths(self.texts)) if repr(path) not in source]
+        return "\n".join([*imports, "import glob, os, pathlib", source, *paths, ""])
 
     def add_class(self, kind: type) -> None:
         name = f"{kind.__module__}.{kind.__qualname__}"
@@ -92,6 +93,13 @@ class Survey:
 def _is_path(text: str) -> bool:
     fixed = re.sub(r"/[^/]*[*?{%].*", "", text)  # of a glob or template, its folder
     return bool(fixed.strip("./~")) and os.path.exists(os.path.expanduser(fixed))
+
+
+def _to_access(path: str) -> str:
+    """Return a statement that reads a path from a value, whose use the source does not show."""
+    if os.path.isdir(path):
+        return f"os.walk({path!r})"
+    return f"use({path!r})" if os.path.exists(path) else f"glob.glob({re.sub(r'{.*?}|%[0-9]*[ds]', '*', path)!r}, recursive=True)"
 
 
 def _to_binding(name: str, value: object) -> str:
