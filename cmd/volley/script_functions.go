@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
@@ -75,7 +76,7 @@ func (r functionRun) follow(ctx context.Context, job *functionJob) (finish func(
 		}
 		finishOutput(ended)
 		group.Wait()
-		if ended && r.sendsRows && !(job.hasSentRows && job.hasSentFailures) {
+		if ended && r.sendsRows && (!job.hasSentRows || !job.hasSentFailures) {
 			job.sendAllRecords(ctx)
 		}
 	}
@@ -116,12 +117,14 @@ func (j *functionJob) streamRows(ctx context.Context) error {
 }
 
 func (j *functionJob) sendRows(records ...*volleyv1.Child) {
-	rows := make([]any, 0, 2*len(records))
+	var list []byte
 	for _, record := range records {
-		rows = append(rows, record.GetIndex(), json.RawMessage(cmp.Or(record.GetOutput(), "{}")))
+		list = strconv.AppendUint(append(list, ','), record.GetIndex(), 10)
+		list = append(append(list, ','), cmp.Or(record.GetOutput(), "{}")...)
 	}
-	if len(rows) > 0 {
-		j.link.Send("rows", rows)
+	if len(list) > 0 {
+		list[0] = '['
+		j.link.Send("rows", json.RawMessage(append(list, ']')))
 	}
 }
 

@@ -24,15 +24,19 @@ class Base(util.ExecutorMixin, util.BaseTestCase):
     executor_type = Executor
 
 
-class Calls(executor.ExecutorTest, test_wait.WaitTests, test_as_completed.AsCompletedTests, Base):
+class Started(Base):
     def setUp(self):
         super().setUp()
         processes = set()
-        while len(processes) < self.worker_count:  # some tests allow only a second for the start
+        while len(processes) < self.worker_count:  # some tests count on an immediate start
             processes.add(self.executor.submit(os.getpid).result())
 
 
-class Shutdown(test_shutdown.ExecutorShutdownTest, Base):
+class Calls(executor.ExecutorTest, test_wait.WaitTests, test_as_completed.AsCompletedTests, Started):
+    pass
+
+
+class Shutdown(test_shutdown.ExecutorShutdownTest, Started):
     # These import the class by its name from concurrent.futures, in a new interpreter.
     test_interpreter_shutdown = test_submit_after_interpreter_shutdown = test_hang_gh83386 = None
 

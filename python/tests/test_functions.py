@@ -135,6 +135,9 @@ print(*volley.map(work, ["n"]))
     assert run_script(script) == run_script(script if "__file__" in expression else "# moved\n" + script) == "a1\n"
     Path("data/n.txt").write_text("b")
     assert run_script(script) == "b3\n"
+    if "helper" in expression:
+        Path("helper.py").write_text("def read(): return 'c'")
+        assert run_script(script) == "c4\n"
 
 
 @pytest.mark.long
@@ -242,6 +245,36 @@ def test_executor(needs, capsys):
 def test_broken_executor_fails_its_calls(options):
     with volley.Executor(1, **options) as pool, pytest.raises(concurrent.futures.BrokenExecutor, match=r"JSONDecodeError|cpus"):
         pool.submit(abs, 1).result()
+
+
+@pytest.mark.long
+def test_idle_executor_makes_room_and_finishes_its_calls_at_exit():
+    script = """
+import os, volley
+pool = volley.Executor(1, resources={"exclusive": True})
+pool.submit(abs, 1).result()
+if os.fork() == 0:
+    print(*volley.map(abs, [-2]))
+else:
+    os.wait()
+    pool.submit(print, 3)
+"""
+    assert run_script(script).split() == ["2", "3"]
+
+
+@pytest.mark.long
+def test_notebook_function_has_its_source_and_its_latest_helper():
+    import nbclient
+    import nbformat
+
+    cells = [
+        "import volley\ndef helper(n):\n    return 1 / n\ndef work(n): return helper(n)",
+        "bad, good = volley.map(work, [0, 2], errors='return')\nassert good == 0.5 and 'return 1 / n' in str(bad.error.__cause__)",
+        "def helper(n): return n",
+        "list(volley.map(work, [0, 2]))",
+    ]
+    notebook = nbclient.execute(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(cell) for cell in cells]))
+    assert notebook.cells[-1].outputs[-1].data["text/plain"] == "[0, 2]"
 
 
 def test_ctrl_c_stops_running_calls():

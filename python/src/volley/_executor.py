@@ -15,7 +15,6 @@ import logging
 import os
 import socket
 import sys
-import tempfile
 import threading
 import time
 import weakref
@@ -31,7 +30,7 @@ from ._connection import Connection
 from ._job import Job, start
 from ._pickling import RemoteError, dumps
 from ._progress import print_message
-from ._sending import Shipment, to_job_keys
+from ._sending import Shipment, scratch_folder, to_job_keys
 from ._worker import run_remote_call, unpack_outcome
 
 P = ParamSpec("P")
@@ -78,7 +77,7 @@ class Executor(concurrent.futures.Executor):
         self._threads: set[threading.Thread] = set()
         self._jobs: weakref.WeakSet[Job] = weakref.WeakSet()
         self._is_shut_down = False
-        self._broken_by: BaseException | None = None
+        self._broken: BaseException | None = None
         _executors.add(self)
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
@@ -92,7 +91,7 @@ class Executor(concurrent.futures.Executor):
         except Exception as error:
             future.set_exception(error)
         with self._changed:
-            if self._broken_by:
+            if self._broken:
                 raise self._to_broken_error()
             if self._is_shut_down:
                 raise RuntimeError("cannot schedule new futures after shutdown")
@@ -130,14 +129,14 @@ class Executor(concurrent.futures.Executor):
         return shipment
 
     def _to_broken_error(self) -> BrokenExecutor:
-        error = BrokenExecutor(f"{type(self._broken_by).__name__}: {self._broken_by}")
-        error.__cause__ = self._broken_by
+        error = BrokenExecutor(f"{type(self._broken).__name__}: {self._broken}")
+        error.__cause__ = self._broken
         return error
 
     def _abort(self, cause: BaseException) -> None:
         """Fail the waiting calls, and stop the running ones."""
         with self._changed:
-            self._broken_by = self._broken_by or cause
+            self._broken = self._broken or cause
             waiting, self._queue, jobs = self._queue, collections.deque(), list(self._jobs)
             self._changed.notify_all()
         for call in waiting:
@@ -150,7 +149,7 @@ class Executor(concurrent.futures.Executor):
     def _track_job(self, job: Job) -> Job:
         with self._changed:
             self._jobs.add(job)
-        if self._broken_by:
+        if self._broken:
             job.interrupt()
         return job
 
@@ -192,7 +191,7 @@ class Executor(concurrent.futures.Executor):
         except Exception as error:  # the other calls would fare no better
             self._abort(error)
             raise self._to_broken_error() from error
-        with tempfile.TemporaryDirectory() as folder:
+        with scratch_folder() as folder:
             return job.wait(check=True).outputs(to=folder)[0].read_bytes()
 
     def _start_warm_job(self, address: str) -> Job:
@@ -205,7 +204,7 @@ class Executor(concurrent.futures.Executor):
     def _run_warm_job(self) -> None:
         """Give calls to the tasks of one job, until there have been none for a while."""
         retired, threads = threading.Event(), []
-        with tempfile.TemporaryDirectory(prefix="volley-", dir="/tmp") as folder, socket.socket(socket.AF_UNIX) as listener:
+        with scratch_folder("/tmp") as folder, socket.socket(socket.AF_UNIX) as listener:
             listener.bind(folder + "/calls")  # only this user can enter the folder; $TMPDIR may be too long for a socket
             listener.listen()
             listener.settimeout(_POLL_SECONDS)

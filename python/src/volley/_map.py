@@ -7,18 +7,16 @@ import contextlib
 import functools
 import os
 import queue
-import tempfile
 from collections.abc import Callable, Generator, Iterable, Iterator
 from pathlib import Path
 from typing import IO, Any, Literal
 
 from ._errors import VolleyError
 from ._job import Job
-from ._pickling import Classes, Failure, decode_value, encode_value, is_plain
+from ._pickling import Classes, Failure, decode_value, encode_plain, encode_value, is_plain
 from ._progress import Display
-from ._sending import Shipment
+from ._sending import Shipment, scratch_folder
 from ._survey import Survey
-from ._task import to_json
 from ._worker import is_async, serve_items, serve_items_concurrently
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
@@ -68,7 +66,7 @@ def _run_map(
     """Yield None once the job is submitted, and then the results."""
     shipment = Shipment(function)
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-    with tempfile.NamedTemporaryFile("w", prefix="volley-items-", suffix=".jsonl") as table:  # a large one is read in place
+    with scratch_folder() as folder, open(f"{folder}/items.jsonl", "w") as table:  # a large one is read in place
         count = _write_items(table, items, shipment.survey)
         if count == 0:
             yield None
@@ -85,7 +83,7 @@ def _run_map(
             classes = shipment.survey.classes
             for index, outcome in _sort_outcomes(outcomes) if ordered else outcomes:
                 if type(outcome) is dict:
-                    yield decode_value("value", outcome, classes)
+                    yield outcome["value"] if "value" in outcome else decode_value("value", outcome, classes)
                 elif raises:
                     raise _to_item_error(job, index, outcome, classes).error
                 else:
@@ -110,7 +108,7 @@ def _write_items(table: IO[str], items: Iterable[Any], survey: Survey) -> int:
             # One level down, where volley does not take the paths for files that nobody watches.
             record = {"watched": record, "files": survey.digest([stamp_path(path) for path in paths]).hex()[:32]}
             named.update(path for path in paths if not os.path.isabs(path))
-        line = to_json(record)
+        line = "".join(encode_plain(record, 0))
         if len(line) > _MAX_ITEM_BYTES:
             raise ValueError(f"item {count - 1} has {len(line):,} bytes, and the most is 16 MiB: write a file, and pass its path")
         table.write(line + "\n")

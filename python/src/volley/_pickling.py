@@ -8,6 +8,7 @@ import contextlib
 import functools
 import inspect
 import io
+import json
 import linecache
 import marshal
 import math
@@ -156,6 +157,18 @@ def is_plain(value: Any, texts: list[str], depth: int = 0) -> bool:
 def encode_value(column: str, value: object, classes: Classes) -> dict[str, Any]:
     """Return a record or row that has the value as JSON if that is exact, else as a pickle."""
     return {column: value} if is_plain(value, []) else {column + "Pickle": base64.b64encode(dumps(value, classes)).decode()}
+
+
+def _make_plain_encoder() -> Any:
+    """json.dumps makes one for each call, which takes longer than a small value does."""
+    encoder: Any = json.encoder
+    if encoder.c_make_encoder is None:
+        return lambda value, _: [json.dumps(value)]
+    return encoder.c_make_encoder(None, None, encoder.encode_basestring_ascii, None, ":", ",", False, False, False)
+
+
+# "".join(encode_plain(value, 0)) is the JSON of a plain value.
+encode_plain = _make_plain_encoder()
 
 
 def decode_value(column: str, row: dict[str, Any], classes: Classes) -> Any:

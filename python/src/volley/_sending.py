@@ -14,7 +14,9 @@ import os
 import pickle
 import re
 import shlex
+import shutil
 import sys
+import tempfile
 import threading
 import warnings
 import zipfile
@@ -169,6 +171,17 @@ def _pack_runtime() -> bytes:
                 code = importlib.machinery.SourceFileLoader(source.stem, str(source)).get_code(source.stem)
                 archive.writestr(zipfile.ZipInfo(f"{package.name}/{source.name}c"), header + marshal.dumps(code))
     return file.getvalue()
+
+
+@contextlib.contextmanager
+def scratch_folder(parent: str | None = None) -> Iterator[str]:
+    """Unlike a TemporaryDirectory, it stays when a forked child exits."""
+    folder, owner = tempfile.mkdtemp(prefix="volley-", dir=parent), os.getpid()
+    try:
+        yield folder
+    finally:
+        if os.getpid() == owner:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 _thread_locks: dict[int, threading.Lock] = {}  # by process: a fork may copy one that is held

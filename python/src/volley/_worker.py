@@ -13,11 +13,12 @@ import sys
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from types import CoroutineType
 from typing import Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
-from ._pickling import CallUnpickler, Classes, Failure, decode_value, dumps, encode_value, format_trace, loads
+from ._pickling import CallUnpickler, Classes, Failure, decode_value, dumps, encode_plain, encode_value, format_trace, loads
 from ._task import Channel, Stopped, to_json
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
@@ -58,7 +59,7 @@ def is_async(function: Any) -> bool:
 
 
 def _await_result(value: Any) -> Any:
-    if not inspect.iscoroutine(value):
+    if type(value) is not CoroutineType:
         return value
     import asyncio
 
@@ -82,7 +83,7 @@ def run_point(function: Any, classes: Classes, *, may_stop: bool) -> None:
 
 
 def _encode_row(value: object, classes: Classes) -> str:
-    row = to_json(encode_value("value", value, classes))
+    row = "".join(encode_plain(encode_value("value", value, classes), 0))
     if len(row) > _MAX_ROW_BYTES:
         raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file, and return its path")
     return row
@@ -107,7 +108,8 @@ def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
                 channel.send(f'{{"done":[{",".join(answers)}]}}')
                 answers, size, due = [], 0, time.monotonic() + _ANSWER_SECONDS
             try:
-                answer = f"[{number},{_encode_row(_await_result(function(decode_value('item', record, classes))), classes)}]"
+                value = function(record["item"] if "item" in record else decode_value("item", record, classes))
+                answer = f"[{number},{_encode_row(_await_result(value), classes)}]"
             except Exception as error:
                 answer = to_json([number, None, _log_failure(error, classes)])
             answers.append(answer)
