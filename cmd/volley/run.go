@@ -200,7 +200,8 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	if !o.from.DryRun && o.from.isFile() { // other jobs of one name may be unrelated
+	// Other jobs of one name may be unrelated. A script runs many side by side, and abandons none when it is killed.
+	if !o.from.DryRun && o.from.isFile() && a.script == nil {
 		first.before = func(ctx context.Context, c *client.Client) error {
 			return r.terminateAbandonedRun(ctx, c, l.Spec)
 		}
@@ -239,7 +240,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 			a.signals.warnJobStillRunning()
 		}
 	}()
-	if err := prepareJob(ctx, a, submitter, l); err != nil {
+	if err := submitter.Retry(ctx, func() error { return prepareJob(ctx, a, submitter, l) }); err != nil {
 		return err
 	}
 	if err := r.preparePool(ctx, target); err != nil {
@@ -330,7 +331,7 @@ func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
 // remaining work must be submitted again.
 func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
 	mine := id == r.ownJobID
-	f := followOptions{session: r.sessionOptions, output: r.output}
+	f := followOptions{session: r.sessionOptions, output: r.output, script: r.script}
 	if mine {
 		f.pool = r.options.from.Pool
 	}
