@@ -110,7 +110,7 @@ type ListHistoriesResponse struct {
 	// The job's metric first, if the task has reported it.
 	Series []*MetricSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
 	// At most 128, oldest first. The leader samples up to 2,048 running tasks every
-	// few seconds, and remembers at least the last 2,048 attempts, in memory only.
+	// few seconds, and remembers at least the last 2,048 attempts until it crashes.
 	Usage         []*UsageSample `protobuf:"bytes,360,rep,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
