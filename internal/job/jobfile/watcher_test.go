@@ -278,7 +278,7 @@ func TestSidecars(t *testing.T) {
 			}
 			return ids
 		}
-		writeFile(t, filepath.Join(top, "p/sent.yaml"), "command: [python3, t.py, '{path}']\nmap: {over: in/*.jpg}")
+		writeFile(t, filepath.Join(top, "p/sent.yaml"), "run: python3 t.py {path}\nmap: {over: in/*.jpg}")
 		sent, err := Load(t.Context(), filepath.Join(top, "p/sent.yaml"), Options{SendData: true})
 		if err != nil || sendsFiles(sent.Spec.GetSpace().GetMap()) == counts {
 			t.Fatalf("%s: %v; want the files to stay in place: %v", program, err, counts)

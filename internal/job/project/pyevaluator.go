@@ -109,10 +109,22 @@ func (ev *pyEvaluator) packageDirs(f *pyFile, a pyRange, depth int) []string {
 func (ev *pyEvaluator) argv() []string {
 	for i, w := range ev.program.words {
 		if strings.HasSuffix(w, ".py") || i > 0 && (ev.program.words[i-1] == "-m" || ev.program.words[i-1] == "-c") {
-			return ev.program.words[i:]
+			words := slices.Clone(ev.program.words)
+			for i, w := range words {
+				if w == "{path}" { // the record of a map, as `run` writes it
+					words[i] = ""
+				}
+			}
+			return words[i:]
 		}
 	}
-	return ev.program.words
+	words := slices.Clone(ev.program.words)
+	for i, w := range words {
+		if w == "{path}" { // the record of a map, as `run` writes it
+			words[i] = ""
+		}
+	}
+	return words
 }
 
 // declareOption records the value of an option declared by add_argument: from
