@@ -107,21 +107,15 @@ func (ev *pyEvaluator) packageDirs(f *pyFile, a pyRange, depth int) []string {
 // argv returns sys.argv as far as the command determines it. An empty word is
 // unknown.
 func (ev *pyEvaluator) argv() []string {
-	for i, w := range ev.program.words {
-		if strings.HasSuffix(w, ".py") || i > 0 && (ev.program.words[i-1] == "-m" || ev.program.words[i-1] == "-c") {
-			words := slices.Clone(ev.program.words)
-			for i, w := range words {
-				if w == "{path}" { // the record of a map, as `run` writes it
-					words[i] = ""
-				}
-			}
-			return words[i:]
-		}
-	}
 	words := slices.Clone(ev.program.words)
 	for i, w := range words {
 		if w == "{path}" { // the record of a map, as `run` writes it
 			words[i] = ""
+		}
+	}
+	for i, w := range words {
+		if strings.HasSuffix(w, ".py") || i > 0 && (words[i-1] == "-m" || words[i-1] == "-c") {
+			return words[i:]
 		}
 	}
 	return words
