@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	tasksPerPage = 20
+	tasksPerPage = 12
 	// taskSampleSize is how many failed, succeeded and running tasks stand for the others.
 	taskSampleSize = 100
 	bestTasksShown = 5

@@ -32,7 +32,7 @@ type commonTrait struct {
 func (t commonTrait) score() float64 {
 	failed, succeeded := float64(t.OfFailed), float64(t.OfSucceeded)
 	gap := float64(t.Failed)/failed - float64(t.Succeeded)/succeeded
-	if t.Failed < 2 || gap < minTraitGap {
+	if 2*t.Failed <= t.OfFailed || gap < minTraitGap {
 		return 0
 	}
 	share := float64(t.Failed+t.Succeeded) / (failed + succeeded)
