@@ -35,6 +35,11 @@ func listBusiestQueues(r *request) ([]*volleyv1.QueueInfo, error) {
 		return nil, r.invalid("span must be a length of time, such as 15m or 3h")
 	}
 	queues, err := r.client.QueuesWithHistory(r.Context(), span)
+	for _, q := range queues {
+		if n := len(q.GetHistory()); n > 0 { // unlike the queue's own counts, these have tasks that are queued on a worker as waiting
+			q.Runnable, q.Running = q.History[n-1].GetRunnable(), q.History[n-1].GetRunning()
+		}
+	}
 	slices.SortStableFunc(queues, func(a, b *volleyv1.QueueInfo) int { return cmp.Compare(min(b.GetJobs(), 1), min(a.GetJobs(), 1)) })
 	return queues, err
 }
@@ -42,7 +47,7 @@ func listBusiestQueues(r *request) ([]*volleyv1.QueueInfo, error) {
 // drawQueues gives running and waiting tasks a chart each, since a million may wait while ten run.
 func drawQueues(r *request, queues []*volleyv1.QueueInfo, maxCharts int) (charts []template.HTML) {
 	for _, q := range queues {
-		if len(q.GetHistory()) < 2 || len(charts) >= maxCharts {
+		if len(q.GetHistory()) < 3 || len(charts) >= maxCharts {
 			continue
 		}
 		running, waiting := chartLine{Name: r.T("Running tasks"), Class: "running"}, chartLine{Name: r.T("Waiting tasks"), Class: "waiting"}

@@ -76,7 +76,7 @@ func (h *queueHistory) recordSample(now int64, counts map[string]state.QueueCoun
 	}
 	for name, q := range h.queues {
 		n := counts[name]
-		load := queueLoad{n.Runnable, n.Starting + n.Running}
+		load := queueLoad{n.Runnable + n.Starting, n.Running} // a worker may hold far more tasks than it runs
 		for i, stepMS := range historyStepsMS {
 			for step := max(h.lastAt/stepMS, now/stepMS-historySteps) + 1; step <= now/stepMS; step++ {
 				q.peaks[i][step%historySteps] = q.latest
@@ -111,6 +111,7 @@ func (h *queueHistory) listSamples(spanMS int64) map[string][]*volleyv1.QueueSam
 			peak := q.peaks[level][step%historySteps]
 			all[name] = append(all[name], &volleyv1.QueueSample{Time: min((step+1)*stepMS, h.lastAt), Runnable: peak.runnable, Running: peak.running})
 		}
+		all[name] = append(all[name], &volleyv1.QueueSample{Time: h.lastAt, Runnable: q.latest.runnable, Running: q.latest.running})
 	}
 	return all
 }

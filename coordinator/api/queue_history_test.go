@@ -17,7 +17,7 @@ func TestQueueHistoryKeepsPeaksAndFillsQuietTimes(t *testing.T) {
 	t.Parallel()
 	var h queueHistory
 	for _, s := range [][2]int64{{0, 1}, {1000, 9}, {2000, 3}, {-60_000, 3}, {16_000, 0}, {26_000, 0}} {
-		h.recordSample(historyDayMS+s[0], map[string]state.QueueCounts{"q": {Jobs: 1, Running: uint64(s[1])}})
+		h.recordSample(historyDayMS+s[0], map[string]state.QueueCounts{"q": {Jobs: 1, Starting: uint64(50 * s[1]), Running: uint64(s[1])}})
 	}
 	check := func(spanMS int64, want ...uint64) {
 		t.Helper()
@@ -29,11 +29,11 @@ func TestQueueHistoryKeepsPeaksAndFillsQuietTimes(t *testing.T) {
 			t.Errorf("the last %d ms: %v, want %v", spanMS, got, want)
 		}
 	}
-	check(math.MaxInt64, 9, 3, 3, 3, 0, 0)
-	check(10_000, 3, 0, 0)
+	check(math.MaxInt64, 9, 3, 3, 3, 0, 0, 0)
+	check(10_000, 3, 0, 0, 0)
 	h.recordSample(historyDayMS+3600_000, nil)
 	check(60_000)
-	check(historyDayMS, append([]uint64{9}, make([]uint64, 60)...)...)
+	check(historyDayMS, append([]uint64{9}, make([]uint64, 61)...)...)
 	h.Reset()
 	check(historyDayMS)
 }
@@ -51,7 +51,7 @@ func TestQueueHistoryIsBounded(t *testing.T) {
 	for _, samples := range h.listSamples(math.MaxInt64) {
 		total += len(samples)
 	}
-	if total != maxHistoryQueues*historySteps {
+	if total != maxHistoryQueues*(historySteps+1) {
 		t.Errorf("%d samples", total)
 	}
 	h.recordSample(1002*historyDayMS, nil)

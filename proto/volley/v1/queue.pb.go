@@ -569,7 +569,7 @@ func (x *QueueInfo) GetHistory() []*QueueSample {
 	return nil
 }
 
-// QueueSample has the most tasks that were seen since the sample before it.
+// QueueSample has the most tasks that were seen since the sample before it. Starting tasks count as runnable.
 type QueueSample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unix milliseconds.
