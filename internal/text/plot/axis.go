@@ -59,9 +59,11 @@ func linearAxis(name string, values []float64) axis {
 			step *= factor
 		}
 	}
+	// Labels have all digits down to that of the step.
+	digits := int(min(max(6, 2+math.Log10(max(-a.low, a.high)/step)), 15))
 	for i := range maxTicks {
 		if v := (math.Ceil(a.low/step-0.1) + float64(i)) * step; v <= a.high+step/10 {
-			a.ticks = append(a.ticks, numberTick(v))
+			a.ticks = append(a.ticks, tick{v, strconv.FormatFloat(v, 'g', digits, 64)})
 		}
 	}
 	return a
@@ -132,16 +134,20 @@ func paramAxis(name string, texts []string) (axis, []float64) {
 		a = numberAxis(name, slices.Collect(maps.Values(numbers)))
 	} else {
 		const maxLabels = 16
+		rounded := LabelNumbers(slices.Sorted(maps.Values(numbers)), 3)
 		for i, text := range distinct {
 			label := cmp.Or(text, "none")
 			if isNumeric && len(text) > 8 {
-				label = strconv.FormatFloat(numbers[text], 'g', 3, 64)
+				label = rounded[i]
 			}
 			numbers[text] = float64(i)
 			if i%(1+(len(distinct)-1)/maxLabels) == 0 {
 				a.ticks = append(a.ticks, tick{float64(i), label})
 			}
 		}
+	}
+	if !isNumeric {
+		dropSharedStart(a.ticks)
 	}
 	values := make([]float64, len(texts))
 	for i, text := range texts {

@@ -72,7 +72,7 @@ func (c *canvas) drawAxes(f frame, x, y axis) {
 		if float64(7*longest*len(x.ticks)) > f.width {
 			anchor, turn = "end", fmt.Sprintf(`transform="rotate(-30 %.1f %.1f)"`, p.X, p.Y+16)
 		}
-		c.drawText(p.X, p.Y+16, anchor, turn, render.Truncate(t.label, maxLabel))
+		c.drawText(p.X, p.Y+16, anchor, turn, shortenLabel(t.label, maxLabel))
 	}
 	c.drawLine(axisColor, 1, f.pointAt(0, 1), f.pointAt(0, 0), f.pointAt(1, 0))
 }

@@ -49,15 +49,20 @@ func (c *inlineCanvas) toChart(name string) Chart {
 }
 
 func (c *inlineCanvas) drawLabel(class string, at Point, text string, width int) {
-	fmt.Fprintf(c, `<text class="%s" x="%.1f%%" y="%.1f%%">%s</text>`, class, at.X, at.Y, escapeXML(render.Truncate(render.Clean(text), width)))
+	fmt.Fprintf(c, `<text class="%s" x="%.1f%%" y="%.1f%%">%s</text>`, class, at.X, at.Y, escapeXML(shortenLabel(render.Clean(text), width)))
 }
 
 func (c *inlineCanvas) drawAxes(x, y axis) {
 	const charactersPerRow = 44 // on a phone
+	const charactersInMargin = 8
 	for _, t := range y.ticks {
 		top := 100 - percentOf(y, t.value)
 		fmt.Fprintf(c, `<line x2="100%%" y1="%.1[1]f%%" y2="%.1[1]f%%"/>`, top)
-		c.drawLabel("y", Point{0, top}, t.label, maxLabel)
+		class := "y"
+		if len(t.label) > charactersInMargin {
+			class = "y long"
+		}
+		c.drawLabel(class, Point{0, top}, t.label, maxLabel)
 	}
 	isCrowded := slices.ContainsFunc(x.ticks, func(t tick) bool { return render.Width(t.label)*len(x.ticks) > charactersPerRow })
 	for i, t := range x.ticks {

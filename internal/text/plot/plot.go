@@ -206,7 +206,7 @@ func (p *picture) drawParallel(dimensions []dimension) {
 		p.drawLine(axisColor, 1, at(n, 0), at(n, 1))
 		p.drawText(at(n, 1).X, f.top-10, "middle", `font-weight="bold"`, render.Truncate(d.name, 18))
 		for _, t := range d.ticks {
-			place, label := at(n, d.positionOf(t.value)), render.Truncate(t.label, maxLabel)
+			place, label := at(n, d.positionOf(t.value)), shortenLabel(t.label, maxLabel)
 			p.drawText(place.X-6, place.Y+4, "end", `stroke="white" stroke-width="4" stroke-linejoin="round"`, label) // a halo over the lines
 			p.drawText(place.X-6, place.Y+4, "end", "", label)
 		}

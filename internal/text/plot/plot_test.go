@@ -59,3 +59,26 @@ func TestAxisHoldsAllValues(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelsDiffer(t *testing.T) {
+	axisOf := func(texts ...string) axis {
+		a, _ := paramAxis("", texts)
+		return a
+	}
+	for want, a := range map[string]axis{
+		"-76.402674 -76.402673 -76.402672 -76.402671 -76.40267": linearAxis("", []float64{-76.402674, -76.40267}),
+		"0.9991 0.9992":        axisOf("0.99912345", "0.99923456"),
+		"…13b …7b":             axisOf("lab/language-model-7b", "lab/language-model-13b"),
+		"lab/la…odel-7b small": axisOf("lab/language-model-7b", "small"),
+		"日本語…モデル 英語":           axisOf("日本語の大きな言語モデル", "英語"),
+		"net-a net-b":          axisOf("net-a", "net-b"),
+	} {
+		var labels []string
+		for _, tick := range a.ticks {
+			labels = append(labels, shortenLabel(tick.label, maxLabel))
+		}
+		if got := strings.Join(labels, " "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
