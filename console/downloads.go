@@ -3,6 +3,7 @@
 package console
 
 import (
+	"bufio"
 	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
@@ -10,6 +11,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -21,13 +23,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxThumbnailBytes is the largest image that a page shows. The browser scales it.
-const maxThumbnailBytes = 16 << 20
-
 type fileLink struct {
 	*volleyv1.OutputFile
-	Address string
-	IsImage bool
+	Address      string
+	HasThumbnail bool
 }
 
 // imageTypeOf returns the media type of an image that cannot hold a script, as SVG can; or "".
@@ -51,10 +50,10 @@ func setFileHeaders(w http.ResponseWriter, name string) {
 	w.Header().Set("Content-Disposition", mime.FormatMediaType(disposition, map[string]string{"filename": path.Base(name)}))
 }
 
-func linkOutputs(job *volleyv1.Job, c *volleyv1.Child, most int) (links []fileLink) {
-	for _, f := range c.GetFiles()[:min(len(c.GetFiles()), most)] {
+func linkOutputs(job *volleyv1.Job, files []*volleyv1.OutputFile) (links []fileLink) {
+	for _, f := range files {
 		address := fmt.Sprintf("jobs/%s/outputs/%x?name=%s", job.GetId(), f.GetDigest(), url.QueryEscape(f.GetName()))
-		links = append(links, fileLink{f, address, imageTypeOf(f.GetName()) != "" && f.GetSize() <= maxThumbnailBytes})
+		links = append(links, fileLink{f, address, hasThumbnail(f.GetName(), f.GetSize())})
 	}
 	return links
 }
@@ -64,8 +63,22 @@ func writeOutput(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return r.notFound("The job has no such file.")
 	}
-	setFileHeaders(w, r.Query("name"))
-	return r.client.ReadOutput(r.Context(), r.PathValue("job"), digest, w)
+	content, sink := io.Pipe()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer content.Close()
+	reading.Go(func() { sink.CloseWithError(r.client.ReadOutput(r.Context(), r.PathValue("job"), digest, sink)) })
+	return writeFile(w, r, r.Query("name"), content)
+}
+
+// writeFile answers with a file, or with its thumbnail if the address asks for that.
+func writeFile(w http.ResponseWriter, r *request, name string, content io.Reader) error {
+	setFileHeaders(w, name)
+	if r.Query("thumbnail") != "" {
+		return writeThumbnail(w, r, content)
+	}
+	_, err := io.Copy(w, content)
+	return err
 }
 
 func writeLog(w http.ResponseWriter, r *request) error {
@@ -96,36 +109,46 @@ func signRecord(job, file string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-func isLocalImage(file string) bool {
+func statLocalImage(file string) (_ os.FileInfo, isImage bool) {
 	if imageTypeOf(file) == "" || !path.IsAbs(file) {
-		return false
+		return nil, false
 	}
 	info, err := os.Stat(file)
-	return err == nil && info.Mode().IsRegular() && info.Size() <= maxThumbnailBytes
+	return info, err == nil && info.Mode().IsRegular()
 }
 
-// linkRecordImage returns the address of a record of a map over files, if that is an image on this machine.
-func linkRecordImage(job *volleyv1.Job, record *volleyv1.Child) string {
+// linkRecordImage links to a record of a map over files, if that is an image on this machine.
+func linkRecordImage(job *volleyv1.Job, record *volleyv1.Child) *fileLink {
 	var fields struct {
 		Path string `json:"path"`
 	}
-	if err := json.Unmarshal([]byte(record.GetParams()), &fields); err != nil || !isLocalImage(fields.Path) {
-		return ""
+	_ = json.Unmarshal([]byte(record.GetParams()), &fields) // anything else has no path
+	info, isImage := statLocalImage(fields.Path)
+	if !isImage {
+		return nil
 	}
-	return fmt.Sprintf("jobs/%s/records/%s?path=%s", job.GetId(), signRecord(job.GetId(), fields.Path), url.QueryEscape(fields.Path))
+	address := fmt.Sprintf("jobs/%s/records/%s?path=%s&version=%x", job.GetId(), signRecord(job.GetId(), fields.Path), url.QueryEscape(fields.Path), info.ModTime().UnixNano())
+	return &fileLink{&volleyv1.OutputFile{Name: info.Name()}, address, hasThumbnail(info.Name(), info.Size())}
 }
 
 func writeRecordImage(w http.ResponseWriter, r *request) error {
-	file := r.Query("path")
-	if !hmac.Equal([]byte(r.PathValue("signature")), []byte(signRecord(r.PathValue("job"), file))) || !isLocalImage(file) {
-		return r.notFound("The job has no such file.")
+	const sniffedBytes = 512
+	file, missing := r.Query("path"), r.notFound("The job has no such file.")
+	if !hmac.Equal([]byte(r.PathValue("signature")), []byte(signRecord(r.PathValue("job"), file))) {
+		return missing
 	}
-	content, err := os.ReadFile(file)
+	if _, isImage := statLocalImage(file); !isImage {
+		return missing
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return missing
+	}
+	defer f.Close()
+	content := bufio.NewReader(f)
 	// The record may have become a link to something else.
-	if err != nil || !strings.HasPrefix(http.DetectContentType(content), "image/") {
-		return r.notFound("The job has no such file.")
+	if start, _ := content.Peek(sniffedBytes); !strings.HasPrefix(http.DetectContentType(start), "image/") {
+		return missing
 	}
-	setFileHeaders(w, file)
-	_, err = w.Write(content)
-	return err
+	return writeFile(w, r, file, content)
 }

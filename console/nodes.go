@@ -111,7 +111,7 @@ func readNodes(r *request) (*page, error) {
 	if use := r.Query("gpu"); use != "" {
 		tiles = slices.DeleteFunc(tiles, func(g gpuTile) bool { return g.Use != use })
 	}
-	slices.SortStableFunc(tiles, func(a, b gpuTile) int { return cmp.Compare(a.GetNode(), b.GetNode()) })
+	slices.SortStableFunc(tiles, func(a, b gpuTile) int { return compareNames(a.GetNode(), b.GetNode()) })
 	p := nodesPage{listPage: newListPage(r, nodes, pagedRows), Capacity: sumCapacity(nodes), GPUs: counts, Tiles: cutPage(r, "gpupage", tiles, gpusPerPage)}
 	if len(nodes) == 1 && nodes[0].GetState() != volleyv1.NodeState_NODE_STATE_NO_SESSION {
 		p.Tasks, err = r.client.RunningTasks(r.Context(), &volleyv1.ListTasksRequest{Node: nodes[0].GetId(), Limit: 2 * pagedRows})
@@ -126,7 +126,7 @@ func filterNodes(r *request, nodes []*volleyv1.Node) []*volleyv1.Node {
 		return only != "" && only != n.GetId() && only != n.GetName() || !strings.Contains(strings.ToLower(n.GetName()+"\n"+n.GetPool()), search)
 	})
 	slices.SortStableFunc(nodes, func(a, b *volleyv1.Node) int {
-		return cmp.Or(cmp.Compare(min(a.GetGoneAt(), 1), min(b.GetGoneAt(), 1)), cmp.Compare(a.GetName(), b.GetName()))
+		return cmp.Or(cmp.Compare(min(a.GetGoneAt(), 1), min(b.GetGoneAt(), 1)), compareNames(a.GetName(), b.GetName()))
 	})
 	return nodes
 }

@@ -3,7 +3,9 @@
 package console
 
 import (
+	"cmp"
 	"strconv"
+	"strings"
 )
 
 const pagedRows = 50
@@ -39,4 +41,18 @@ type listPage[T any] struct {
 
 func newListPage[T any](r *request, all []T, size int) listPage[T] {
 	return listPage[T]{r, cutPage(r, "page", all, size)}
+}
+
+// compareNames sorts as people count: gpu-9 before gpu-10.
+func compareNames(a, b string) int {
+	countDigits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
+	for i := range min(len(a), len(b)) {
+		if m, n := countDigits(a[i:]), countDigits(b[i:]); m > 0 && n > 0 && m != n {
+			return m - n
+		}
+		if a[i] != b[i] {
+			break
+		}
+	}
+	return cmp.Compare(a, b)
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
@@ -17,6 +18,7 @@ import (
 const (
 	maxFields     = 100
 	maxFieldBytes = 200
+	maxExactBytes = 2000
 	// maxFieldColumns is how many parameters a table shows, and how many values.
 	maxFieldColumns = 10
 	// maxResultBytes bounds the results that are read for one page.
@@ -39,17 +41,31 @@ func readResults(r *request, req *volleyv1.ListResultsRequest, most int) (result
 type resultField struct {
 	Name, Text string
 	Number     float64
+	// Exact is Text with all digits, and with more of a long text.
+	Exact string
 }
 
-// parseFields returns the members of a JSON object, shortened for display.
-func parseFields(object string) (fields []resultField) {
+// parseFields returns the members of a JSON object, shortened for display. Those of inner objects are named as
+// `volley results` does: eval.loss.
+func parseFields(object string) []resultField { return appendFields(nil, "", object) }
+
+func appendFields(fields []resultField, prefix, object string) []resultField {
 	members, _ := rows.AppendMembers(nil, object) // anything else has none
-	for _, m := range members[:min(len(members), maxFields)] {
-		f := resultField{text.Clip(rows.Unquote(m.Key), maxFieldBytes), rows.Unquote(m.Value), math.NaN()}
-		if v, err := strconv.ParseFloat(m.Value, 64); err == nil {
-			f.Number, f.Text = v, render.Short(json.Number(m.Value))
+	members = firstRows(members, maxFields)
+	for i, m := range members {
+		name, value := text.Clip(prefix+rows.Unquote(m.Key), maxFieldBytes), rows.Unquote(m.Value)
+		// An object must leave room for the members after it. The length of its name bounds the depth.
+		if room := maxFields - (len(members) - 1 - i); strings.HasPrefix(m.Value, "{") && len(fields) < room && len(name) < maxFieldBytes/2 {
+			if all := appendFields(fields, name+".", m.Value); len(all) > len(fields) {
+				fields = firstRows(all, room)
+				continue
+			}
 		}
-		f.Text = text.Clip(f.Text, maxFieldBytes)
+		f := resultField{Name: name, Number: math.NaN(), Exact: text.Clip(value, maxExactBytes)}
+		if v, err := strconv.ParseFloat(m.Value, 64); err == nil {
+			f.Number, value = v, render.Short(json.Number(m.Value))
+		}
+		f.Text = text.Clip(value, maxFieldBytes)
 		fields = append(fields, f)
 	}
 	return fields

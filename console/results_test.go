@@ -111,6 +111,7 @@ func TestTaskLog(t *testing.T) {
 		t.Errorf("a page of %d bytes begins with %d, after %d", len(page), first, last)
 	}
 	u.get(findGroups(u.get(task+"?q=nEEDLE"), `href="\./([^"#]*)#stdout"><mark>`), "<mark>Needle</mark>\n1\n")
+	u.get(findGroups(earlier, `href="\./([^"#]*)#stdout">Later`), fmt.Sprintf("\n%d\n%d\n", last, first))
 	u.get(task+"?q=%ff(", "No line matches.")
 	u.get(task+"/log/stdout", "Needle\n1\n", "400000")
 	checkStatuses(u, http.MethodGet, http.StatusNotFound, task+"1", task+"?attempt=2")
@@ -141,4 +142,42 @@ func TestUsageOutlivesTask(t *testing.T) {
 	must(0, u.client.Terminate(t.Context(), id, ""))
 	u.await(id)
 	u.get(task, "Memory (MiB)")
+}
+
+func TestLogLinesStayReadable(t *testing.T) {
+	for _, c := range []struct{ line, search, wantEnd string }{
+		{"wait |\b/\bdone\n", "", "^wait done"},
+		{"1/2\x1b[2K\x1b[1G2/2\n", "", "^2/2"},
+		{"kept\r\x1b[0m\n", "", "^kept"},
+		{"Warning\r50%\r100%\n", "warn", "^Warning"},
+		{strings.Repeat("あ", 3000) + " cause\n", "", "あ cause"},
+	} {
+		drawing, isShown := lastDrawing(c.line, c.search)
+		if got := string(drawLogLine(drawing, nil)); !isShown || !strings.HasSuffix("^"+got, c.wantEnd) || len(got) > maxLogLine {
+			t.Errorf("%.40q is shown as %q", c.line, got)
+		}
+	}
+}
+
+func TestNestedAndCloseResults(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "chemist")
+	job := "jobs/" + u.run("run: sh fit.sh {x}\nsweep: {params: {x: [2, 1]}}", "fit.sh",
+		`echo '{"train": {"loss": 1}, "eval": {"loss": 76.40267'$1'1}, "grad_accum": 4}' > results.json`)
+	u.get(job+"/sweep", `"eval.loss" selected`, ">76.402671<", ">76.402672<")
+	u.get(job+"/tasks/0", ">76.4026721<")
+	fields := parseFields(`{"classes":{` + strings.Repeat(`"a":{"b":1},`, 200) + `"z":1},"loss":2}`)
+	if len(fields) != maxFields || fields[0].Name != "classes.a.b" || findField(fields, "loss").Number != 2 {
+		t.Errorf("a large object gives %v", fields)
+	}
+}
+
+func TestOutputsArePagedInCountingOrder(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "sampler")
+	task := "jobs/" + u.run("run: touch $(seq -f s%g 52)\noutputs: ['s*']") + "/tasks/0"
+	u.get(task, "?files=2")
+	if got := findGroups(u.get(task+"?files=2"), `download><bdi>(\w+)`); got != "s51 s52" {
+		t.Errorf("the second page has %q", got)
+	}
 }

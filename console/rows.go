@@ -28,8 +28,9 @@ type recordRow struct {
 	*volleyv1.Child
 	Fields, Values []resultField
 	Outputs        []fileLink
-	// Image and Task are addresses, or empty.
-	Image, Task string
+	Image          *fileLink
+	// Task is an address, or empty.
+	Task string
 }
 
 func readRows(r *request) (*page, error) {
@@ -57,7 +58,7 @@ func readRows(r *request) (*page, error) {
 }
 
 func (p *rowsPage) addRow(c *volleyv1.Child) {
-	row := recordRow{Child: c, Fields: parseFields(c.GetParams()), Values: parseFields(c.GetOutput()), Outputs: linkOutputs(p.Job, c, maxRecordFiles)}
+	row := recordRow{Child: c, Fields: parseFields(c.GetParams()), Values: parseFields(c.GetOutput()), Outputs: linkOutputs(p.Job, firstRows(c.GetFiles(), maxRecordFiles))}
 	if c.RecordTask != nil {
 		row.Task = taskAddress(p.Job, c.GetRecordTask())
 	} else if len(c.GetAttempts()) > 0 { // the record is a task
@@ -69,5 +70,5 @@ func (p *rowsPage) addRow(c *volleyv1.Child) {
 		row.Fields = slices.DeleteFunc(row.Fields, func(f resultField) bool { return f.Name != "file" })
 	}
 	p.Rows, p.Fields, p.Values = append(p.Rows, row), p.Fields.withNamesOf(row.Fields, maxFieldColumns), p.Values.withNamesOf(row.Values, maxFieldColumns)
-	p.HasImages, p.HasFiles, p.HasErrors = p.HasImages || row.Image != "", p.HasFiles || row.Outputs != nil, p.HasErrors || c.RecordTask != nil
+	p.HasImages, p.HasFiles, p.HasErrors = p.HasImages || row.Image != nil, p.HasFiles || row.Outputs != nil, p.HasErrors || c.RecordTask != nil
 }

@@ -26,8 +26,9 @@ const (
 
 // Guesses for values that the job file does not name as its metric.
 var (
-	higherIsBetter = lazyregexp.New(`(?i)acc|score|auc|f1|reward|precision|recall|bleu|iou|r2`)
+	higherIsBetter = lazyregexp.New(`(?i)acc(?:ur|[^a-z]|$)|score|auc|f1|reward|precision|recall|bleu|iou|r2`)
 	lowerIsBetter  = lazyregexp.New(`(?i)loss|err|mse|mae|perplexity`)
+	heldOut        = lazyregexp.New(`(?i)val|test|dev`)
 )
 
 type sweepPage struct {
@@ -103,18 +104,41 @@ func (p *sweepPage) addTrials(req *volleyv1.ListResultsRequest, seen map[uint64]
 		t := &sweepTrial{Index: c.GetIndex(), State: render.TaskState(c), Params: parseFields(c.GetParams())}
 		t.Values = slices.DeleteFunc(parseFields(c.GetOutput()), func(f resultField) bool { return math.IsNaN(f.Number) })
 		if c.Metric != nil {
-			t.Values = slices.Insert(t.Values, 0, resultField{p.Job.GetMetric().GetName(), render.Number(c.GetMetric()), c.GetMetric()})
+			t.Values = slices.Insert(t.Values, 0, resultField{Name: p.Job.GetMetric().GetName(), Text: render.Number(c.GetMetric()), Number: c.GetMetric()})
 		}
 		p.Trials, p.Params, p.Metrics = append(p.Trials, t), p.Params.withNamesOf(t.Params, maxFields), p.Metrics.withNamesOf(t.Values, maxFields)
 	}
 	return err
 }
 
+// rateMetric is highest for a measure of quality on data that was not trained on.
+func rateMetric(name string) int {
+	switch {
+	case !higherIsBetter.MatchString(name) && !lowerIsBetter.MatchString(name):
+		return 0
+	case heldOut.MatchString(name):
+		return 3
+	case higherIsBetter.MatchString(name):
+		return 2
+	}
+	return 1
+}
+
+// RankedValues has a text for each of Ranking.
+func (p *sweepPage) RankedValues() []string {
+	const usualDigits = 6
+	var values []float64
+	for _, t := range p.Ranking {
+		values = append(values, t.Value)
+	}
+	return plot.LabelNumbers(values, usualDigits)
+}
+
 func (p *sweepPage) chooseMetric() error {
 	named := p.Job.GetMetric()
 	p.Metric = cmp.Or(p.Query("metric"), named.GetName())
 	if p.Metric == "" && len(p.Metrics) > 0 {
-		p.Metric = p.Metrics[max(0, slices.IndexFunc(p.Metrics, higherIsBetter.MatchString), slices.IndexFunc(p.Metrics, lowerIsBetter.MatchString))]
+		p.Metric = slices.MaxFunc(p.Metrics, func(a, b string) int { return rateMetric(a) - rateMetric(b) })
 	}
 	wantsHigh := higherIsBetter.MatchString(p.Metric) && !lowerIsBetter.MatchString(p.Metric)
 	if p.Metric == named.GetName() {

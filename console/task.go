@@ -34,6 +34,7 @@ type taskPage struct {
 	Attempts       []*volleyv1.Attempt
 	Params, Result []resultField
 	Files          []fileLink
+	FilePage       paged[*volleyv1.OutputFile]
 	Usage, Curves  template.HTML
 	Logs           []*logPane
 	Checkpoints    []*volleyv1.CheckpointInfo
@@ -85,7 +86,9 @@ func (s *Server) readTask(r *request) (*page, error) {
 		return nil, err
 	}
 	p.Params, p.Result = parseFields(p.Task.GetParams()), parseFields(p.Task.GetOutput())
-	p.Files = linkOutputs(p.Job, p.Task, maxTaskRows)
+	files := slices.SortedFunc(slices.Values(p.Task.GetFiles()), func(a, b *volleyv1.OutputFile) int { return compareNames(a.GetName(), b.GetName()) })
+	p.FilePage = cutPage(r, "files", files, maxTaskRows)
+	p.Files = linkOutputs(p.Job, p.FilePage.Rows)
 	if !client.Terminal(p.Task.GetState()) {
 		p.Why, err = r.session.Explain(r.Context(), p.Ref)
 	}

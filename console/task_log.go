@@ -27,6 +27,8 @@ const (
 	maxLogHTML     = 48 << 10
 	maxLogLine     = 2000
 	maxLogSearch   = 200
+	// logLinkBytes is what the link around a line adds to its HTML.
+	logLinkBytes = 100
 )
 
 // logSearchTime is how long a search goes on past minLogSearched. A link continues it.
@@ -38,7 +40,9 @@ type logPane struct {
 	Name             string
 	Start, End, Size int64
 	Lines            []logLine
-	htmlBytes        int
+	// Later is the End of the pane that continues this one, or 0.
+	Later     int64
+	htmlBytes int
 }
 
 type logLine struct {
@@ -118,29 +122,83 @@ func (l logReader) readBackwards(p *logPane) error {
 		p.Start = offset + l.takeLastLines(p, data, offset)
 	}
 	slices.Reverse(p.Lines)
-	return nil
+	if l.search != "" || p.End == p.Size {
+		return nil
+	}
+	return l.findLater(p)
+}
+
+// findLater goes on by fewer lines than a pane holds, so that none is skipped.
+func (l logReader) findLater(p *logPane) error {
+	excerpt, err := l.readExcerpt(&volleyv1.LogQuery{Stream: logStreamOf(p.Name), Offset: p.End, Length: logChunk})
+	room := maxLogHTML / 2
+	p.Later = p.End
+	for line := range strings.Lines(string(excerpt.GetData())) {
+		drawing, _ := lastDrawing(line, "")
+		p.Later, room = p.Later+int64(len(line)), room-len(drawLogLine(drawing, l.mark))-logLinkBytes
+		if room < 0 {
+			break
+		}
+	}
+	return err
 }
 
 // takeLastLines returns how many bytes at the start of data did not fit into the pane.
 func (l logReader) takeLastLines(p *logPane, data string, offset int64) int64 {
-	const contextBytes, linkBytes = 300, 100
+	const contextBytes = 300
 	for data != "" && p.htmlBytes < maxLogHTML {
 		start, end := strings.LastIndexByte(data[:len(data)-1], '\n')+1, offset+int64(len(data))
-		line, isShown := lastDrawing(data[start:])
-		if isShown && strings.Contains(strings.ToLower(stripCodes(line)), l.search) {
+		if line, isShown := lastDrawing(data[start:], l.search); isShown {
 			html := drawLogLine(line, l.mark)
-			p.Lines, p.htmlBytes = append(p.Lines, logLine{html, end + contextBytes}), p.htmlBytes+len(html)+linkBytes
+			p.Lines, p.htmlBytes = append(p.Lines, logLine{html, end + contextBytes}), p.htmlBytes+len(html)+logLinkBytes
 		}
 		data = data[:start]
 	}
 	return int64(len(data))
 }
 
-// lastDrawing returns what remains of a line that a progress bar has drawn again and again.
-func lastDrawing(line string) (_ string, isShown bool) {
+// lastDrawing returns what remains of a line that a progress bar has drawn again and again. A search, in lower
+// case, also finds what the bar has drawn over.
+func lastDrawing(line, search string) (_ string, isShown bool) {
 	const cursorUp = "\x1b[A" // with which an inner bar prepares to replace its line
-	drawings := strings.TrimRight(line, "\r\n\b")
-	return drawings[strings.LastIndexByte(drawings, '\r')+1:], !strings.HasSuffix(line, cursorUp+"\n")
+	if search == "" && strings.HasSuffix(line, cursorUp+"\n") {
+		return "", false
+	}
+	for _, toFirstColumn := range []string{"\x1b[G", "\x1b[0G", "\x1b[1G"} {
+		line = strings.ReplaceAll(line, toFirstColumn, "\r")
+	}
+	for line != "" {
+		start := strings.LastIndexByte(line, '\r')
+		drawing := applyBackspaces(strings.TrimRight(line[start+1:], "\n\b"))
+		if plain := stripCodes(drawing); plain != "" && strings.Contains(strings.ToLower(plain), search) {
+			return drawing, true
+		}
+		line = line[:max(start, 0)]
+	}
+	return "", search == ""
+}
+
+func applyBackspaces(s string) string {
+	if !strings.Contains(s, "\b") {
+		return s
+	}
+	var kept []rune
+	for _, r := range s {
+		if r == '\b' {
+			kept = kept[:max(0, len(kept)-1)]
+		} else {
+			kept = append(kept, r)
+		}
+	}
+	return string(kept)
+}
+
+// clipLogLine keeps the end of a long line too, where a message often names its cause.
+func clipLogLine(line string) string {
+	if len(line) <= maxLogLine {
+		return line
+	}
+	return text.Clip(line, maxLogLine/2) + strings.ToValidUTF8(line[len(line)-maxLogLine/2:], "")
 }
 
 func stripCodes(s string) string {
@@ -161,10 +219,10 @@ func drawLogLine(line string, mark *regexp.Regexp) (html template.HTML) {
 		if len(before) > maxLogLine {
 			before = "…" + before[len(before)-maxLogSearch:]
 		}
-		return formatHTML("%s<mark>%s</mark>%s", cleanLines(before), plain[at[0]:at[1]], cleanLines(text.Clip(plain[at[1]:], maxLogLine)))
+		return formatHTML("%s<mark>%s</mark>%s", cleanLines(before), plain[at[0]:at[1]], cleanLines(clipLogLine(plain[at[1]:])))
 	}
 	color := ""
-	for i, part := range strings.Split(text.Clip(line, maxLogLine), "\x1b[") {
+	for i, part := range strings.Split(clipLogLine(line), "\x1b[") {
 		if i > 0 {
 			if code := colorCode.FindStringSubmatch(part); code != nil {
 				color = code[1]
