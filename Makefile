@@ -208,6 +208,14 @@ test-programs: deps $(GOTESTSUM)
 # install-python makes a virtual environment ($1) with the packages of a file ($2), unless it has them.
 install-python = cmp -s $(2) $(1)/installed || { python3 -m venv --clear $(1) && $(1)/bin/pip install --quiet --no-compile -r $(2) && cp $(2) $(1)/installed; }
 
+# An interpreter that was installed with test.test_concurrent_futures.
+CPYTHON ?= python3
+
+.PHONY: test-python-futures
+test-python-futures: .bin/python/volley ## Run CPython's tests of concurrent.futures on volley.Executor (CPYTHON=python3.13)
+	@$(CPYTHON) -m venv --clear .bin/python-futures && .bin/python-futures/bin/pip install --quiet cloudpickle==3.1.3
+	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/python/volley' .bin/python-futures/bin/python python/tests/cpython_futures.py
+
 .PHONY: aws-clients
 aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt) || echo 'the tests of the AWS CLI and boto3 are left out'
@@ -230,7 +238,7 @@ aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 # The folders whose Python is checked. Add each new one.
-CHECKED_PYTHON := bench/pools bench/tables examples/paper
+CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
@@ -323,6 +331,13 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
 	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
 	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
+
+.PHONY: bench-functions
+bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' joblib==1.6.0 ray==2.61.0
+	@.bench/venv/bin/python -m compileall -q python/src
+	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python -B bench/functions/map_times.py $(FUNCTIONS)
 
 .PHONY: bench-pools
 bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
