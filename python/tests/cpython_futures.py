@@ -36,7 +36,7 @@ class Calls(executor.ExecutorTest, test_wait.WaitTests, test_as_completed.AsComp
     pass
 
 
-class Shutdown(test_shutdown.ExecutorShutdownTest, Started):
+class Shutdown(test_shutdown.ExecutorShutdownTest, Base):
     # These import the class by its name from concurrent.futures, in a new interpreter.
     test_interpreter_shutdown = test_submit_after_interpreter_shutdown = test_hang_gh83386 = None
 

@@ -107,7 +107,8 @@ class Executor(concurrent.futures.Executor):
         with self._changed:
             self._is_shut_down = True
             self._changed.notify_all()
-            threads, waiting = list(self._threads), list(self._queue)
+            # As in the standard executors, a call for which a worker is free counts as started.
+            threads, waiting = list(self._threads), list(self._queue)[self._max_workers - self._running :]
         for call in waiting if cancel_futures else ():
             call.future.cancel()
         try:
@@ -266,9 +267,9 @@ class _Printer:
         for name, stream in (("taskStdout", sys.stdout), ("taskStderr", sys.stderr)):
             if name in event:
                 print(event[name], end="", file=stream, flush=True)
-        if event.get("progress", {}).get("waiting") and not self._has_waited:
+        if event.get("progress", {}).get("waiting") and not event["progress"]["running"] and not self._has_waited:
             self._has_waited = True
-            print_message("job {id} waits: {waiting}\n".format_map(event["progress"]))
+            print_message(event["progress"]["waiting"] + "\n")
 
 
 _executors: weakref.WeakSet[Executor] = weakref.WeakSet()
