@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -184,8 +184,8 @@ func (j *functionJob) terminateIfUnloadable(ctx context.Context, job *volleyv1.J
 		}
 		var stderr bytes.Buffer
 		task := client.ChildRef(job, group.GetExamples()[0])
-		_ = writeLogs(j.session.logs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: progress.TailBytes}), io.Discard, &stderr) // the message names the log
-		line := text.Clip(progress.LastLine(nil, stderr.Bytes()), maxLoadErrorBytes)
+		_ = writeLogs(j.session.logs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes}), io.Discard, &stderr) // the message names the log
+		line := text.Clip(failure.LastLine(nil, stderr.Bytes()), maxLoadErrorBytes)
 		j.link.Send("error", fmt.Sprintf("%s (see `volley logs %s`)", line, task))
 		_ = j.session.Terminate(ctx, j.id, line) // it may have ended
 		return
