@@ -7,6 +7,10 @@ import common
 def main():
     slots = common.begin()
     os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
+    # Without this file in its home, Ray asks the metadata services of three clouds, even if statistics are off.
+    os.environ["HOME"] = os.getcwd()
+    with open("ray_bootstrap_config.yaml", "w") as config:
+        config.write("{}")
     import ray
 
     ray.init(
