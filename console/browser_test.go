@@ -17,17 +17,11 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/benchtest"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
 
-// failOneTask ends tasks without starting processes. The one with this index fails.
-type failOneTask uint64
-
-func (index failOneTask) Execute(task *worker.Task, result *worker.Result) {
-	if task.Index == uint64(index) {
-		result.Outcome, result.ExitCode = volleyv1.Outcome_OUTCOME_FAILED, 1
-	}
+func failOneTask(failed uint64) instantTasks {
+	return func(index uint64) bool { return index == failed }
 }
 
 func TestInBrowser(t *testing.T) {

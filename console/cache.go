@@ -17,12 +17,12 @@ const (
 	maxSharedPages = 256
 )
 
-// A response is a rendered page or picture.
+// A response is a rendered page.
 type response struct {
 	status      int
 	contentType string
 	body        []byte
-	// cost is how long the API took.
+	// cost is how long it took to read and render.
 	cost time.Duration
 }
 

@@ -174,49 +174,27 @@ func (s *Server) handlePage(pattern string, read pageFunc) {
 	})
 }
 
-// readShared calls read with a session, and returns how long that took. It goes on if the browser leaves, since others may wait for it.
-func (s *Server) readShared(r *request, read func() error) (time.Duration, error) {
+// readPage goes on if the browser leaves, since others may wait for the same page.
+func (s *Server) readPage(r *request, read pageFunc, notice string) response {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
 	for attempt := 1; ; attempt++ {
+		var p *page
 		begin := time.Now()
-		if err := s.withSession(r, read); client.Kind(err) != client.Unreachable || attempt == readAttempts {
-			return time.Since(begin), err
+		err := s.withSession(r, func() (err error) {
+			p, err = read(r)
+			return err
+		})
+		if err == nil {
+			rendered := s.renderPage(r, http.StatusOK, p, notice)
+			rendered.cost = time.Since(begin)
+			return rendered
+		}
+		if client.Kind(err) != client.Unreachable || attempt == readAttempts {
+			return s.renderError(r, err)
 		}
 	}
-}
-
-func (s *Server) readPage(r *request, read pageFunc, notice string) response {
-	var p *page
-	cost, err := s.readShared(r, func() (err error) {
-		p, err = read(r)
-		return err
-	})
-	if err != nil {
-		return s.renderError(r, err)
-	}
-	rendered := s.renderPage(r, http.StatusOK, p, notice)
-	rendered.cost = cost
-	return rendered
-}
-
-// handlePicture serves a PNG that browsers share. Its address must change when its content does.
-func (s *Server) handlePicture(pattern string, draw func(*request) ([]byte, error)) {
-	s.routes.HandleFunc("GET /"+pattern, func(w http.ResponseWriter, hr *http.Request) {
-		writeResponse(w, s.cache.get(hr.URL.RequestURI(), func() response {
-			r := s.newRequest(hr)
-			var png []byte
-			cost, err := s.readShared(r, func() (err error) {
-				png, err = draw(r)
-				return err
-			})
-			if err != nil {
-				return s.renderError(r, err)
-			}
-			return response{http.StatusOK, "image/png", png, cost}
-		}))
-	})
 }
 
 func (s *Server) handleAction(pattern string, act actionFunc) {
