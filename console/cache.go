@@ -12,6 +12,8 @@ const (
 	// coordinator spends about a thirtieth of its time on them, within these bounds of their age.
 	costFactor             = 30
 	minPageAge, maxPageAge = 1500 * time.Millisecond, time.Minute
+	// maxPageCost is the most that one page counts. A slower one mostly waits, for the network or a worker.
+	maxPageCost = 200 * time.Millisecond
 	// watchedFor is how long a page is kept after a browser has asked for it.
 	watchedFor     = 6 * time.Second
 	maxSharedPages = 256
@@ -72,7 +74,7 @@ func (c *pageCache) dropUnwatched() (cost time.Duration) {
 			delete(c.pages, key)
 			continue
 		}
-		cost += p.cost
+		cost += min(p.cost, maxPageCost)
 	}
 	return cost
 }

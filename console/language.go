@@ -96,10 +96,21 @@ func (l *language) relativeTime(ms int64) template.HTML {
 		return "-"
 	}
 	at := time.UnixMilli(ms)
-	since := time.Since(at).Truncate(time.Second)
-	text := l.T("%s ago", render.Duration(since))
+	since := time.Since(at)
+	text := l.T("%s ago", coarseDuration(since))
 	if since < 0 {
-		text = l.T("in %s", render.Duration(-since))
+		text = l.T("in %s", coarseDuration(-since))
 	}
 	return formatHTML(`<time title="%s">%s</time>`, at.Format(time.DateTime+" MST"), text)
+}
+
+// coarseDuration leaves seconds out after the first minute, so that lists do not flicker.
+func coarseDuration(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", d/time.Second)
+	case d < time.Hour:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return render.Duration(d)
 }
