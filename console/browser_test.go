@@ -81,7 +81,7 @@ func BenchmarkOpenBrowsers(b *testing.B) {
 	paths := []string{"", "jobs", "jobs/" + id, "jobs/" + id + "/tasks/7", "nodes"}
 	for _, pages := range benchtest.Cases([]int{5, 50}) {
 		b.Run(fmt.Sprintf("pages=%d", pages), func(b *testing.B) {
-			before := processCPUTime()
+			before, nextBrowser := processCPUTime(), time.Tick(2*time.Second/50)
 			for b.Loop() {
 				for i := range 50 {
 					path := fmt.Sprintf("%s?tab=%d", paths[i%len(paths)], i%pages)
@@ -90,7 +90,7 @@ func BenchmarkOpenBrowsers(b *testing.B) {
 							b.Errorf("%s: status %d", path, w.Code)
 						}
 					})
-					time.Sleep(2 * time.Second / 50)
+					<-nextBrowser
 				}
 			}
 			all.Wait()

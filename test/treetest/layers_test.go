@@ -522,7 +522,7 @@ func TestLayerTable(t *testing.T) {
 var folderOrder = []string{
 	"proto", "sharding",
 	"internal/testing", "internal/text", "internal/sys", "internal/data", "internal/image", "internal/cluster", "internal/job", "internal/aws",
-	"client", "worker", "coordinator", "embedded", "bench/load", "cmd", "test", "bench", "examples",
+	"client", "worker", "coordinator", "console", "embedded", "bench/load", "cmd", "test", "bench", "examples",
 }
 
 func TestFoldersImportDownwards(t *testing.T) {
