@@ -51,7 +51,8 @@ func (h *jobHeader) Actions() (actions []jobAction) {
 		h.T("Cancel"), "danger", "/cancel", "volley cancel "+id, h.T("Cancel job %s? Running tasks finish, and no others start.", id))
 	offer(!h.HasEnded() && j.GetStartedAt() > 0,
 		h.T("Terminate"), "danger", "/terminate", "volley cancel --terminate "+id, h.T("Terminate job %s? Running tasks are stopped too.", id))
-	offer(canRerun && hasFailed, h.T("Rerun failed"), "primary", "/rerun", "volley rerun "+id, "")
+	offer(canRerun && hasFailed && j.GetCancelled(), h.T("Rerun the rest"), "primary", "/rerun", "volley rerun "+id, "")
+	offer(canRerun && hasFailed && !j.GetCancelled(), h.T("Rerun failed"), "primary", "/rerun", "volley rerun "+id, "")
 	offer(canRerun && counts.GetSucceeded() > 0,
 		h.T("Rerun all"), "", "/rerun?all=1", "volley rerun --all "+id, h.T("Run all tasks of job %s again? Their results are replaced.", id))
 	return actions

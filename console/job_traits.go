@@ -58,7 +58,8 @@ func findCommonTraits(failed, succeeded []*volleyv1.Child) (traits []commonTrait
 			values = append(values, findField(fields, name))
 		}
 		best := slices.MinFunc(listTraits(name, values[:len(failed)], values[len(failed):]), compareTraits)
-		if best.score() >= minTraitScore {
+		// A small job cannot reach the score, even with a trait that has no exception.
+		if best.score() >= minTraitScore || best.Failed == best.OfFailed && best.Succeeded == 0 {
 			traits = append(traits, best)
 		}
 	}

@@ -17,6 +17,8 @@ type jobListPage struct {
 	// Sort is the name of a time; Since and Until are as a browser's date fields take them.
 	Sort, Since, Until string
 	NextToken          string
+	// TaskJob and TaskIndex are set by a search for a task, such as 17:3.
+	TaskJob, TaskIndex string
 }
 
 const dateFieldLayout = "2006-01-02T15:04"
@@ -31,9 +33,39 @@ func readJobList(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Jobs, err = listJobPage(r, req)
+	if id, index, isTask := strings.Cut(req.GetSearch(), ":"); isTask && isWholeNumber(id) && isWholeNumber(index) {
+		req.Search, p.TaskJob, p.TaskIndex = id, id, index
+	}
+	if p.State() == "waiting" {
+		p.Jobs, err = listWaitingJobs(r, req)
+	} else {
+		p.Jobs, err = listJobPage(r, req)
+	}
 	p.NextToken = req.GetPageToken()
 	return &page{Template: "jobs.html", Title: r.T("Jobs"), Data: p}, err
+}
+
+func isWholeNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+
+// listWaitingJobs includes started jobs with tasks that wait, as the overview does. The API cannot select them.
+func listWaitingJobs(r *request, req *volleyv1.ListJobsRequest) (waiting []*volleyv1.Job, _ error) {
+	const maxPagesRead = 20
+	req.States = append(req.States, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING)
+	for range maxPagesRead {
+		jobs, err := listJobPage(r, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, j := range jobs {
+			if counts := j.GetCounts(); counts.GetRunnable() > 0 || counts.GetRunning()+counts.GetStarting() == 0 {
+				waiting = append(waiting, j)
+			}
+		}
+		if len(waiting) >= pagedRows || req.GetPageToken() == "" {
+			break
+		}
+	}
+	return waiting, nil
 }
 
 func (p *jobListPage) parseChoices(req *volleyv1.ListJobsRequest) error {

@@ -23,7 +23,7 @@ type overviewPage struct {
 	Capacity                         capacity
 	GPUs                             gpuCounts
 	Jobs, RunningTasks, WaitingTasks uint64
-	Running                          []*volleyv1.Job
+	Running, Succeeded               []*volleyv1.Job
 	Waiting, Failing                 []explainedJob
 	Users                            []*volleyv1.ShareInfo
 	Charts                           []template.HTML
@@ -36,7 +36,7 @@ type explainedJob struct {
 
 func readOverview(r *request) (*page, error) {
 	p := &overviewPage{request: r}
-	for _, read := range []func() error{p.readQueues, p.readUse, p.readJobs} {
+	for _, read := range []func() error{p.readQueues, p.readUse, p.readJobs, p.readSucceeded} {
 		if err := read(); err != nil {
 			return nil, err
 		}
@@ -105,6 +105,13 @@ func (p *overviewPage) readJobs() error {
 	p.Waiting = p.explainFirst(append(waiting, partlyWaiting...))
 	p.Failing = p.explainFirst(slices.DeleteFunc(append(failing, failed...), (*volleyv1.Job).GetCancelled))
 	return cmp.Or(startedErr, waitingErr, failedErr)
+}
+
+func (p *overviewPage) readSucceeded() (err error) {
+	p.Succeeded, err = listJobPage(p.request, &volleyv1.ListJobsRequest{
+		PageSize: overviewRows, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}, Sort: volleyv1.JobSort_JOB_SORT_STOPPED,
+	})
+	return err
 }
 
 func (p *overviewPage) explainFirst(jobs []*volleyv1.Job) (rows []explainedJob) {

@@ -94,6 +94,9 @@ func (s *Server) readTask(r *request) (*page, error) {
 	}
 	if p.Attempt != nil || p.Task.GetReusedFrom() != "" {
 		p.Logs, p.LogError = readLogPanes(r, p.Ref, p.Attempt.GetAttempt())
+		if client.Kind(p.LogError) == client.NotFound && p.Attempt != nil && p.Attempt.ExitCode == nil {
+			p.LogError = r.notFound("No output was recorded for this attempt.")
+		}
 		err = cmp.Or(err, p.drawUsage(), p.drawCurves())
 	}
 	if p.Task.GetSaved() != nil && s.options.Checkpoints != nil {
