@@ -17,17 +17,11 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/benchtest"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
 
-// failOneTask ends tasks without starting processes. The one with this index fails.
-type failOneTask uint64
-
-func (index failOneTask) Execute(task *worker.Task, result *worker.Result) {
-	if task.Index == uint64(index) {
-		result.Outcome, result.ExitCode = volleyv1.Outcome_OUTCOME_FAILED, 1
-	}
+func failOneTask(failed uint64) instantTasks {
+	return func(index uint64) bool { return index == failed }
 }
 
 func TestInBrowser(t *testing.T) {
@@ -87,7 +81,7 @@ func BenchmarkOpenBrowsers(b *testing.B) {
 	paths := []string{"", "jobs", "jobs/" + id, "jobs/" + id + "/tasks/7", "nodes"}
 	for _, pages := range benchtest.Cases([]int{5, 50}) {
 		b.Run(fmt.Sprintf("pages=%d", pages), func(b *testing.B) {
-			before := processCPUTime()
+			before, nextBrowser := processCPUTime(), time.Tick(2*time.Second/50)
 			for b.Loop() {
 				for i := range 50 {
 					path := fmt.Sprintf("%s?tab=%d", paths[i%len(paths)], i%pages)
@@ -96,7 +90,7 @@ func BenchmarkOpenBrowsers(b *testing.B) {
 							b.Errorf("%s: status %d", path, w.Code)
 						}
 					})
-					time.Sleep(2 * time.Second / 50)
+					<-nextBrowser
 				}
 			}
 			all.Wait()

@@ -12,17 +12,19 @@ const (
 	// coordinator spends about a thirtieth of its time on them, within these bounds of their age.
 	costFactor             = 30
 	minPageAge, maxPageAge = 1500 * time.Millisecond, time.Minute
+	// maxPageCost is the most that one page counts. A slower one mostly waits, for the network or a worker.
+	maxPageCost = 200 * time.Millisecond
 	// watchedFor is how long a page is kept after a browser has asked for it.
 	watchedFor     = 6 * time.Second
 	maxSharedPages = 256
 )
 
-// A response is a rendered page or picture.
+// A response is a rendered page.
 type response struct {
 	status      int
 	contentType string
 	body        []byte
-	// cost is how long the API took.
+	// cost is how long it took to read and render.
 	cost time.Duration
 }
 
@@ -72,7 +74,7 @@ func (c *pageCache) dropUnwatched() (cost time.Duration) {
 			delete(c.pages, key)
 			continue
 		}
-		cost += p.cost
+		cost += min(p.cost, maxPageCost)
 	}
 	return cost
 }
