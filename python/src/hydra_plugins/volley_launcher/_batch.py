@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs a batch of Hydra's runs as one sweep. Calls and return values pass through the sweep's directory."""
+
+import logging
+import math
+import os
+import pickle
+import re
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from hydra.core.override_parser.overrides_parser import OverridesParser
+from hydra.core.singleton import Singleton
+from hydra.core.utils import JobReturn, JobStatus, configure_log, filter_overrides, setup_globals
+
+import volley
+from volley._pickling import Failure, dumps, loads
+
+from . import VolleyLauncher
+from ._task import run_task
+
+log = logging.getLogger(__name__)
+
+# A task takes the script's sys.path before it imports anything.
+_BOOTSTRAP = "import pickle, sys; f = open(sys.argv[1], 'rb'); sys.path = pickle.load(f); sys.exit(pickle.load(f)(f, int(sys.argv[2])))"
+# No parameter can have these names, so their columns end in an underscore.
+_RESERVED = ("index", "attempt", "job", "size", "records", "first", "count", "args", "job_num")
+
+
+def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_number: int) -> list[JobReturn]:
+    setup_globals()
+    hydra = launcher.config.hydra
+    configure_log(hydra.hydra_logging, hydra.verbose)
+    log.info("Launching %d jobs with Volley", len(batch))
+    runs = {number: list(overrides) for number, overrides in enumerate(batch, first_number)}
+    for number, overrides in runs.items():
+        log.info("\t#%d : %s", number, " ".join(filter_overrides(overrides)))
+    os.makedirs(hydra.sweep.dir, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix=".launcher-", dir=hydra.sweep.dir)).absolute()
+    with open(folder / "batch.pickle", "wb") as file:
+        pickle.dump(sys.path, file)
+        pickle.dump(run_task, file)
+        file.write(dumps((launcher.hydra_context, launcher.task_function, launcher.config, Singleton.get_state(), runs)))
+    job = volley.run(_describe_sweep(launcher, file.name, runs), fresh=True, check=False, on=launcher.settings.pool)
+    log.info("%s", job.summary.rstrip())
+    return [_read_return(folder / f"{number}.pickle", runs[number], f"{job.id}:{number - first_number}") for number in runs]
+
+
+def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]]) -> dict[str, Any]:
+    settings = launcher.settings
+    resources = {"cpu": settings.cpu, "gpu": settings.gpu, "memory": settings.memory}
+    return {
+        "name": re.sub(r"[^A-Za-z0-9_.-]", "_", launcher.config.hydra.job.name).lstrip("_.-")[:128] or "hydra",
+        # The task reads its overrides from the file. Those here are for `ps` and `volley show`.
+        "command": [sys.executable, "-c", _BOOTSTRAP, batch_file, "{job_num}", "{args:hydra}"],
+        "passEnv": [name for name in ("PYTHONPATH", "LD_LIBRARY_PATH") if name in os.environ],
+        "workdir": os.getcwd(),
+        "sweep": {"sampler": "list", "points": [{**_to_params(overrides), "job_num": number} for number, overrides in runs.items()]},
+        "resources": {name: amount for name, amount in resources.items() if amount},
+        "concurrency": settings.concurrency,
+        **settings.job,
+    }
+
+
+def _to_params(overrides: list[str]) -> dict[str, Any]:
+    """Return overrides as columns for `volley results`."""
+    params = {}
+    for override in OverridesParser.create().parse_overrides(list(filter_overrides(overrides))):
+        if not override.is_delete():
+            value = override.value()
+            is_plain = isinstance(value, str | int) or (isinstance(value, float) and math.isfinite(value))
+            name = override.get_key_element().lstrip("+")
+            params[name + "_" if name in _RESERVED else name] = value if is_plain else override.get_value_string()
+    return params
+
+
+def _read_return(file: Path, overrides: list[str], task: str) -> JobReturn:
+    try:
+        returned: JobReturn = loads(file.read_bytes())
+    except FileNotFoundError:
+        returned = JobReturn(overrides=overrides, status=JobStatus.FAILED)
+        returned.return_value = volley.VolleyError(f"task {task} has returned nothing: see `volley why {task}` and `volley logs {task}`")
+    if isinstance(returned._return_value, Failure):
+        returned.return_value = returned._return_value.to_exception(f"task {task}")
+    return returned

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import volley
+
+APP = """
+import os, hydra, omegaconf, helper
+omegaconf.OmegaConf.register_new_resolver("twice", lambda x: 2 * x)
+
+@hydra.main(config_path="conf", config_name="config", version_base="1.3")
+def main(config):
+    if config.x < 0:
+        os._exit(9)
+    open("model.txt", "w").write(config.net.size.name)
+    return helper.TOP / config.y
+
+main()
+"""
+
+
+def run_app(*overrides):
+    os.makedirs("src/conf/net/size")
+    Path("src/conf/config.yaml").write_text("defaults: [net/size: small, _self_]\nx: 1\nz: 1\ny: ${twice:${x}}")
+    Path("src/conf/net/size/small.yaml").write_text("name: small")
+    Path("src/helper.py").write_text("TOP = 8")
+    Path("src/app.py").write_text(APP)
+    command = [sys.executable, "src/app.py", "-m", "hydra/launcher=volley", "hydra.job.chdir=true", *overrides]
+    return subprocess.run(command, capture_output=True, text=True)
+
+
+def test_multirun():
+    ended = run_app(
+        "x=1,2", "net/size=small", "+list=[1,{a:b}]", "+text='a {b}'", "+index=inf", "+w=${x}", "~z", "+hydra.launcher.job.name=mine"
+    )
+    assert (ended.returncode, ended.stderr) == (0, "")
+    assert [(row["x"], row["value"]) for row in volley.job("mine").results()] == [(1, 4), (2, 2)]
+    (sweep,) = Path("multirun").glob("*/*")
+    assert (sweep / "1/model.txt").read_text() == "small"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("x", "message"), [(0, "helper.TOP / config.y"), (-1, "task 1:0 has returned nothing")])
+def test_failed_run(x, message):
+    ended = run_app(f"x={x},1")
+    assert ended.returncode == 1
+    assert message in ended.stderr
+    assert [row["state"] for row in volley.job("app").results()] == ["FAILED", "SUCCEEDED"]
