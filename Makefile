@@ -150,7 +150,7 @@ go-test = mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && MAKEFLAGS= $(3) $(GOTE
 .PHONY: test
 test: ## Run all tests once, those of concurrent code under the race detector
 	@rm -rf '$(RERUNS)'; code=0; \
-	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk || code=$$?; \
+	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk test-python || code=$$?; \
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
@@ -179,6 +179,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 .PHONY: test-long
 test-long: test-programs ## Run the tests with all their seeds and at full size
 	VOLLEY_TEST_LONG=1 GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test RAPID_CHECKS=100 TIMEOUT=60m
+	$(MAKE) --no-print-directory test-python-long
 	$(LONG_TEST) ./test/e2e -run 'TestManyTasks|TestReuseEqualsFresh|TestGrow' -args -crawl-pages 5000 -many-tasks 10000 -reuse-seeds 20
 	$(LONG_TEST) ./test/e2e -run TestSchedulesAndFlowsSurviveKills -v -args -schedules 1000 -schedules-for 2m
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
@@ -224,6 +225,28 @@ aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 uv: ## Install uv for the tests, into .bin
 	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt) || echo 'the test of uv is left out'
 
+# Flags for pytest, for instance PYTEST='-k hydra'.
+PYTEST ?=
+
+# pytest runs the tests of python/ in a virtual environment ($1), with flags ($2).
+pytest = cd python && CGO_ENABLED=0 PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/python/volley' \
+	'$(CURDIR)/$(1)/bin/python' -m pytest -q $(2) $(PYTEST)
+
+.PHONY: .bin/python/volley
+.bin/python/volley: test-programs
+	$(call build-tool,go.mod,./cmd/volley)
+
+.PHONY: test-python
+test-python: .bin/python/volley ## Run only the tests of the Python package
+	@$(call install-python,.bin/python-tests,python/tests/requirements.txt)
+	$(call pytest,.bin/python-tests)
+
+.PHONY: test-python-long
+test-python-long: .bin/python/volley ## Run its slow tests: installs, a notebook, clusters, DataFrames
+	@cat python/tests/requirements.txt python/tests/requirements-long.txt >.bin/python/requirements.txt
+	@$(call install-python,.bin/python-tests-long,.bin/python/requirements.txt)
+	$(call pytest,.bin/python-tests-long,-m long)
+
 # termtosvg stops at the end of its input, so it reads a pipe that stays open and empty.
 .PHONY: recording
 recording: build examples ## Record the README's run again, as docs/recording/sweep.svg
@@ -243,7 +266,8 @@ CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
 	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt)
-	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON)
+	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) python
+	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
 
 .PHONY: lint
@@ -423,7 +447,18 @@ install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_
 	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
 
 .PHONY: dist
-dist: dist-image dist-chart ## Build all that is distributed, into dist (VERSION=1.2.3)
+dist: dist-image dist-chart dist-wheel ## Build all that is distributed, into dist (VERSION=1.2.3)
+
+# What the packages for this machine's platform hold.
+STAGE := $(CURDIR)/.bin/stage
+
+.PHONY: dist-program
+dist-program:
+	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w -X main.release=v$(VERSION)' -o '$(STAGE)/volley' ./cmd/volley
+
+.PHONY: dist-wheel
+dist-wheel: dist-program ## Build the Python wheel for this platform
+	VOLLEY_VERSION='$(VERSION)' VOLLEY_WHEEL_BINARY='$(STAGE)/volley' python3 -m pip wheel --quiet --no-deps --wheel-dir dist ./python
 
 # Without cgo, since pods copy the program into any image.
 .PHONY: dist-image

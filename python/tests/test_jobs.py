@@ -139,7 +139,7 @@ def test_terminal_works_beside_a_script():
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGKILL])
 def test_tasks_end_with_the_script_although_a_fork_lives(how):
     script = f"""
-import os, signal, sys, volley
+import os, signal, sys, volley._job
 signal.signal(signal.SIGINT, signal.default_int_handler)
 job = volley._job.start({GATED})
 if os.fork() == 0:

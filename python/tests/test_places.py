@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The same calls against `volley dev`, a cluster, and SSH hosts."""
+
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+from processes import running, wait_until
+
+import volley
+from volley._connection import call, find_program
+
+pytestmark = pytest.mark.long
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return str(server.getsockname()[1])
+
+
+def run_and_get_node(on=None):
+    Path("greet.sh").write_text("echo hello $1 | tee greeting")
+    job = volley.run({"run": "sh greet.sh {index}", "array": 2, "outputs": ["greeting"]}, on=on)
+    assert job.logs(1) == job.outputs()[1].read_text() == "hello 1\n"
+    return job.results()[0]["node"]
+
+
+def test_dev(tmp_path_factory, monkeypatch):
+    with running(find_program(), "dev", "--listen=127.0.0.1:0", cwd=tmp_path_factory.mktemp("dev"), stdout=subprocess.PIPE) as dev:
+        setting = next(word for line in dev.stdout for word in line.split() if word.startswith("VOLLEY_ADDR="))
+        monkeypatch.setenv(*setting.split("="))
+        run_and_get_node()
+    assert not Path(".volley").exists()
+
+
+def test_cluster():
+    address = "127.0.0.1:" + free_port()
+    with tempfile.TemporaryDirectory() as data:
+        Path(data).chmod(0o755)  # for the user of the tasks
+        call("coordinator", "init", f"--data={data}/c", "--name=c", f"--advertise={address}", "--context=test")
+        with running(find_program(), "coordinator", f"--data={data}/c", f"--listen={address}"):
+            token = call("token", "create", "--role=worker", "--output=name").decode().strip()
+            with running(
+                find_program(), "worker", f"--data={data}/w", "--name=w1", f"--join={address}", f"--token={token}", "--notices=none"
+            ):
+                wait_until(lambda: b"READY" in call("nodes"))
+                assert run_and_get_node() == "w1"
+
+
+def test_ssh(monkeypatch):
+    script = Path(__file__).parents[2] / "internal/testing/hoststest/testbed.sh"
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        running("bash", script, "ssh", folder, free_port(), free_port(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as hosts,
+    ):
+        monkeypatch.setenv(*hosts.stdout.readline().strip().split("=", 1))
+        assert run_and_get_node("ssh:gpu1 --worker-arg=--notices=none") != socket.gethostname()
+        hosts.communicate()
