@@ -63,7 +63,9 @@ def test_results_logs_and_outputs(tmp_path_factory):
 
 @pytest.mark.long
 def test_tables():
-    results = volley.run(SWEEP).results()
+    results = volley.sweep(lambda x: volley.report(7, loss=x), {"x": [3, 1e-05, 2]}, metric="min loss").results()
+    assert [(row["step"], row["loss"]) for row in results.metrics()] == [(7, 3), (7, 1e-05), (7, 2)]
+    assert [row["index"] for row in results.best(2).metrics()] == [1, 2]
     assert list(results.pandas()["loss"]) == list(results.polars()["loss"]) == results.arrow()["loss"].to_pylist() == [3, 1e-05, 2]
     assert results.pandas()["startedAt"][0] == results.polars()["startedAt"][0]
 

@@ -34,4 +34,4 @@ def test_notebook():
     assert len(frames) > 1
     assert "12 of 12 done" in progress["text/html"]
     assert "<th>loss</th>" in table["text/html"]
-    assert ">step<" in plot["image/svg+xml"]
+    assert "loss by step" in plot["image/svg+xml"]

@@ -36,7 +36,7 @@ class Progress(NamedTuple):
         return f"{self.name} (job {self.id}): {self.state}, {self.done:,} of {self.total:,} done, {self.failed:,} failed"
 
     def _repr_html_(self) -> str:
-        return f'<pre style="line-height:1.3">{html.escape(self.text)}</pre>'
+        return f'<pre style="font-family:monospace;line-height:1.3">{html.escape(self.text)}</pre>'
 
 
 def parse_progress(fields: dict[str, Any]) -> Progress:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import io
 import json
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -30,12 +30,22 @@ class Plot:
         return self.svg
 
 
+def _name_columns(columns: Collection[str]) -> dict[str, str]:
+    """Map columns to their names here: metrics.loss is loss unless that is taken, and metrics, which repeats it, is left out."""
+    short = {name: name.removeprefix("metrics.") for name in columns}
+    if any(name.startswith("metrics.") for name in columns):
+        short.pop("metrics", None)
+    return {name: name if short[name] in columns else short[name] for name in short}
+
+
 class Results(list[Row]):
     """The rows of `volley results`. All methods but `pandas` read the job again."""
 
     def __init__(self, command: Sequence[str], cwd: str) -> None:
         self._command, self._cwd = command, cwd
-        super().__init__(json.loads(line) for line in self._read("--output=jsonl").splitlines())
+        rows = [json.loads(line) for line in self._read("--output=jsonl").splitlines()]
+        names = _name_columns(rows[0] if rows else ()).items()
+        super().__init__({name: row[column] for column, name in names} for row in rows)
 
     def _read(self, *flags: str) -> bytes:
         return call(*self._command, *flags, cwd=self._cwd)
@@ -47,8 +57,11 @@ class Results(list[Row]):
         return Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd)
 
     def metrics(self) -> Results:
-        """Return a row for each task and step at which it has reported metrics."""
-        return Results([*self._command, "--history"], self._cwd)
+        """Return a row for each of these tasks and each step at which it has reported metrics."""
+        history, indexes = Results([*self._command[:2], "--history"], self._cwd), {row["index"] for row in self}
+        if all(row["index"] in indexes for row in history):
+            return history
+        return Results([*history._command, f"--where=index in {sorted(indexes)}"], self._cwd)
 
     def pandas(self) -> Any:
         """Return a pandas.DataFrame. It needs no pyarrow."""
@@ -63,13 +76,17 @@ class Results(list[Row]):
         """Return a polars.DataFrame."""
         import polars
 
-        return polars.read_parquet(io.BytesIO(self._read("--output=parquet")))
+        frame = polars.read_parquet(io.BytesIO(self._read("--output=parquet")))
+        names = _name_columns(frame.columns)
+        return frame.select(list(names)).rename(names)
 
     def arrow(self) -> Any:
         """Return a pyarrow.Table."""
         import pyarrow.parquet
 
-        return pyarrow.parquet.read_table(pyarrow.BufferReader(self._read("--output=parquet")))
+        table = pyarrow.parquet.read_table(pyarrow.BufferReader(self._read("--output=parquet")))
+        names = _name_columns(table.column_names)
+        return table.select(list(names)).rename_columns(list(names.values()))
 
     def plot(self, kind: Literal["metric", "scatter", "parallel"] | None = None, *, by: str | None = None) -> Plot:
         """Draw the metric over steps, by each parameter, in parallel coordinates, or all three. `by` is as in `best`."""

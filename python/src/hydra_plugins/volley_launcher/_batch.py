@@ -40,7 +40,7 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
         log.info("\t#%d : %s", number, " ".join(filter_overrides(overrides)))
     os.makedirs(hydra.sweep.dir, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=".launcher-", dir=hydra.sweep.dir)).absolute()
-    with open(folder / "batch.pickle", "wb") as file:
+    with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
         pickle.dump(sys.path, file)
         pickle.dump(run_task, file)
         file.write(dumps((launcher.hydra_context, launcher.task_function, launcher.config, Singleton.get_state(), runs)))
