@@ -447,7 +447,12 @@ install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_
 	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
 
 .PHONY: dist
-dist: dist-image dist-chart dist-wheel ## Build all that is distributed, into dist (VERSION=1.2.3)
+dist: dist-image dist-chart dist-wheel dist-archive dist-linux ## Build all that is distributed, into dist (VERSION=1.2.3)
+	@$(MAKE) --no-print-directory dist-checksums
+
+.PHONY: dist-checksums
+dist-checksums:
+	cd dist && sha256sum volley* >SHA256SUMS
 
 # What the packages for this machine's platform hold.
 STAGE := $(CURDIR)/.bin/stage
@@ -455,6 +460,30 @@ STAGE := $(CURDIR)/.bin/stage
 .PHONY: dist-program
 dist-program:
 	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w -X main.release=v$(VERSION)' -o '$(STAGE)/volley' ./cmd/volley
+	mkdir -p dist '$(STAGE)/completions' '$(STAGE)/systemd'
+	cp LICENSE NOTICE '$(STAGE)' && cp packaging/systemd/*.service '$(STAGE)/systemd'
+	set -e; cd '$(STAGE)'; for shell in bash fish zsh; do ./volley completion $$shell >completions/volley.$$shell; done
+
+.PHONY: dist-archive
+dist-archive: dist-program ## Build the archive for this platform
+	tar -C '$(STAGE)' -czf "dist/volley_$(VERSION)_$$($(GO) env GOOS)_$$($(GO) env GOARCH).tar.gz" volley LICENSE NOTICE completions systemd
+
+NFPM_VERSION := 2.45.2
+NFPM := $(CURDIR)/.bin/nfpm-$(NFPM_VERSION)/nfpm
+
+$(NFPM):
+	CGO_ENABLED=0 GOBIN='$(@D)' $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(NFPM_VERSION)
+
+.PHONY: dist-linux
+dist-linux: dist-program $(NFPM) ## Build the .deb and the .rpm for this architecture (Linux)
+	set -e; cd '$(STAGE)/systemd'; for unit in *.service; do sed 's|/usr/local/bin/|/usr/bin/|' $$unit >../$$unit; done
+	set -e; export VERSION='$(VERSION)' GOARCH=$$($(GO) env GOARCH); \
+	export GLIBC=$$({ echo 2.17; grep -ao 'GLIBC_2\.[0-9]*' '$(STAGE)/volley' | cut -d_ -f2; } | sort -V | tail -1); \
+	for kind in deb rpm; do '$(NFPM)' package --config packaging/linux/nfpm.yaml --packager $$kind --target dist; done
+
+.PHONY: test-deb
+test-deb: dist-linux ## Install the .deb into an empty root folder, and run a job with it (Debian, root)
+	packaging/linux/test-deb "$$(ls -t dist/*.deb | head -1)"
 
 .PHONY: dist-wheel
 dist-wheel: dist-program ## Build the Python wheel for this platform
