@@ -150,7 +150,7 @@ go-test = mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && MAKEFLAGS= $(3) $(GOTE
 .PHONY: test
 test: ## Run all tests once, those of concurrent code under the race detector
 	@rm -rf '$(RERUNS)'; code=0; \
-	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk || code=$$?; \
+	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk test-python || code=$$?; \
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
@@ -179,6 +179,7 @@ LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 .PHONY: test-long
 test-long: test-programs ## Run the tests with all their seeds and at full size
 	VOLLEY_TEST_LONG=1 GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test RAPID_CHECKS=100 TIMEOUT=60m
+	$(MAKE) --no-print-directory test-python-long
 	$(LONG_TEST) ./test/e2e -run 'TestManyTasks|TestReuseEqualsFresh|TestGrow' -args -crawl-pages 5000 -many-tasks 10000 -reuse-seeds 20
 	$(LONG_TEST) ./test/e2e -run TestSchedulesAndFlowsSurviveKills -v -args -schedules 1000 -schedules-for 2m
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
@@ -235,6 +236,28 @@ screenshots: build examples playwright ## Take screenshots of the console into .
 		'$(CURDIR)/.bin/screenshots' . jobs jobs/1/sweep jobs/1/tasks/0 jobs/2/rows jobs/3 jobs/4/flow flows schedules 'schedules/show?name=nightly' nodes pools queues users limits notifications
 	cp .bin/screenshots/jobs-1-sweep-window.png docs/console.png
 
+# Flags for pytest, for instance PYTEST='-k hydra'.
+PYTEST ?=
+
+# pytest runs the tests of python/ in a virtual environment ($1), with flags ($2).
+pytest = cd python && CGO_ENABLED=0 PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/python/volley' \
+	'$(CURDIR)/$(1)/bin/python' -m pytest -q $(2) $(PYTEST)
+
+.PHONY: .bin/python/volley
+.bin/python/volley: test-programs
+	$(call build-tool,go.mod,./cmd/volley)
+
+.PHONY: test-python
+test-python: .bin/python/volley ## Run only the tests of the Python package
+	@$(call install-python,.bin/python-tests,python/tests/requirements.txt)
+	$(call pytest,.bin/python-tests)
+
+.PHONY: test-python-long
+test-python-long: .bin/python/volley ## Run its slow tests: installs, a notebook, clusters, DataFrames
+	@cat python/tests/requirements.txt python/tests/requirements-long.txt >.bin/python/requirements.txt
+	@$(call install-python,.bin/python-tests-long,.bin/python/requirements.txt)
+	$(call pytest,.bin/python-tests-long,-m long)
+
 # termtosvg stops at the end of its input, so it reads a pipe that stays open and empty.
 .PHONY: recording
 recording: build examples ## Record the README's run again, as docs/recording/sweep.svg
@@ -254,7 +277,8 @@ CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/b
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
 	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt)
-	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON)
+	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) python
+	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
 
 .PHONY: lint
@@ -434,7 +458,47 @@ install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_
 	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
 
 .PHONY: dist
-dist: dist-image dist-chart ## Build all that is distributed, into dist (VERSION=1.2.3)
+dist: dist-image dist-chart dist-wheel dist-archive dist-linux ## Build all that is distributed, into dist (VERSION=1.2.3)
+	@$(MAKE) --no-print-directory dist-checksums
+
+.PHONY: dist-checksums
+dist-checksums:
+	cd dist && sha256sum volley* >SHA256SUMS
+
+# What the packages for this machine's platform hold.
+STAGE := $(CURDIR)/.bin/stage
+
+.PHONY: dist-program
+dist-program:
+	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w -X main.release=v$(VERSION)' -o '$(STAGE)/volley' ./cmd/volley
+	mkdir -p dist '$(STAGE)/completions' '$(STAGE)/systemd'
+	cp LICENSE NOTICE '$(STAGE)' && cp packaging/systemd/*.service '$(STAGE)/systemd'
+	set -e; cd '$(STAGE)'; for shell in bash fish zsh; do ./volley completion $$shell >completions/volley.$$shell; done
+
+.PHONY: dist-archive
+dist-archive: dist-program ## Build the archive for this platform
+	tar -C '$(STAGE)' -czf "dist/volley_$(VERSION)_$$($(GO) env GOOS)_$$($(GO) env GOARCH).tar.gz" volley LICENSE NOTICE completions systemd
+
+NFPM_VERSION := 2.45.2
+NFPM := $(CURDIR)/.bin/nfpm-$(NFPM_VERSION)/nfpm
+
+$(NFPM):
+	CGO_ENABLED=0 GOBIN='$(@D)' $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(NFPM_VERSION)
+
+.PHONY: dist-linux
+dist-linux: dist-program $(NFPM) ## Build the .deb and the .rpm for this architecture (Linux)
+	set -e; cd '$(STAGE)/systemd'; for unit in *.service; do sed 's|/usr/local/bin/|/usr/bin/|' $$unit >../$$unit; done
+	set -e; export VERSION='$(VERSION)' GOARCH=$$($(GO) env GOARCH); \
+	export GLIBC=$$({ echo 2.17; grep -ao 'GLIBC_2\.[0-9]*' '$(STAGE)/volley' | cut -d_ -f2; } | sort -V | tail -1); \
+	for kind in deb rpm; do '$(NFPM)' package --config packaging/linux/nfpm.yaml --packager $$kind --target dist; done
+
+.PHONY: test-deb
+test-deb: dist-linux ## Install the .deb into an empty root folder, and run a job with it (Debian, root)
+	packaging/linux/test-deb "$$(ls -t dist/*.deb | head -1)"
+
+.PHONY: dist-wheel
+dist-wheel: dist-program ## Build the Python wheel for this platform
+	VOLLEY_VERSION='$(VERSION)' VOLLEY_WHEEL_BINARY='$(STAGE)/volley' python3 -m pip wheel --quiet --no-deps --wheel-dir dist ./python
 
 # Without cgo, since pods copy the program into any image.
 .PHONY: dist-image
