@@ -24,6 +24,7 @@ def run_and_get_node(on=None):
     Path("greet.sh").write_text("echo hello $1 | tee greeting")
     job = volley.run({"run": "sh greet.sh {index}", "array": 2, "outputs": ["greeting"]}, on=on)
     assert job.logs(1) == job.outputs()[1].read_text() == "hello 1\n"
+    assert list(volley.map(lambda n: -n, [1, 2], on=on)) == [-1, -2]
     return job.results()[0]["node"]
 
 

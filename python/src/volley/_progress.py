@@ -64,7 +64,7 @@ class Display:
             print(f"\x1b[J\x1b[?7l{now.text}\x1b[?7h\x1b[{lines}A", end="", file=sys.stderr, flush=True)
             self._is_drawn = True
         elif now.waiting and not self._was_waiting:
-            print_message(f"job {now.id} waits: {now.waiting}\n")
+            print_message(f"{now.name}: {now.waiting}\n")
         self._was_waiting = bool(now.waiting)
 
     def close(self) -> None:
