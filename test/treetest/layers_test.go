@@ -412,7 +412,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "sharding", "internal", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		allow:  []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
