@@ -420,7 +420,7 @@ var layers = []layer{
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},
 	{
-		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
+		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
 		reason: "benchmarks may measure anything",
 	},
 	{
