@@ -66,7 +66,7 @@ func writeOutput(w http.ResponseWriter, r *request) error {
 	content, sink := io.Pipe()
 	var reading sync.WaitGroup
 	defer reading.Wait()
-	defer content.Close()
+	defer func() { _ = content.Close() }()
 	reading.Go(func() { sink.CloseWithError(r.client.ReadOutput(r.Context(), r.PathValue("job"), digest, sink)) })
 	return writeFile(w, r, r.Query("name"), content)
 }

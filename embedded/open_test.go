@@ -129,7 +129,10 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	}
 	var excerpts []*volleyv1.LogExcerpt
 	for _, q := range []*volleyv1.LogQuery{{}, {Stream: volleyv1.LogStream_LOG_STREAM_STDERR, Offset: 1, Length: 2}} {
-		for m := range third.Logs(t.Context(), client.Ref{ID: id}, &volleyv1.ReadLogsRequest{Query: q}) {
+		for m, err := range third.Logs(t.Context(), client.Ref{ID: id}, &volleyv1.ReadLogsRequest{Query: q}) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			excerpts = append(excerpts, m.GetExcerpt())
 		}
 	}

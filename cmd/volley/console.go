@@ -53,14 +53,14 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
+	defer func() { _ = listener.Close() }()
 	s, err := a.openSession(ctx, sessionOptions{joinableAfter: longRequest})
 	if err != nil {
 		return err
 	}
 	options := console.Options{Connect: console.Connect(s.Client), Name: s.Addr()}
 	if s.embedded == nil {
-		defer s.Close()
+		defer func() { _ = s.Close() }()
 	} else {
 		folder := &folderConnector{app: a}
 		defer folder.awaitClosed()

@@ -61,7 +61,7 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 		if pages, err = listenOnLoopback(ctx, "--console", consoleAddr); err != nil {
 			return err
 		}
-		defer pages.Close()
+		defer func() { _ = pages.Close() }()
 	}
 	kept, err := parseMaxOutput(keep)
 	if err != nil {

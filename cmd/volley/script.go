@@ -104,7 +104,7 @@ func continueForScript(ctx context.Context, a *app, s *session, n sessionOptions
 	if a.script == nil || s.embedded == nil || s.embedded.HasWorker() && !s.embedded.RunsTasks() {
 		return
 	}
-	for range s.List(context.WithoutCancel(ctx), &volleyv1.ListJobsRequest{States: unfinishedStates}) {
+	for range s.List(context.WithoutCancel(ctx), &volleyv1.ListJobsRequest{States: unfinishedStates}) { //nolint:errcheck // in doubt, jobs go on
 		s.afterClose = func() { continueInBackground(io.Discard, s.embedded.Dir(), n, nil) }
 		break
 	}
