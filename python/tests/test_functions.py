@@ -4,6 +4,7 @@
 import asyncio
 import concurrent.futures
 import dataclasses
+import datetime
 import json
 import os
 import re
@@ -61,6 +62,50 @@ def test_values_come_back_as_they_were_also_when_reused():
         results = list(volley.map(lambda value: value, items))
         assert results == items and repr(results) == repr(items)
     assert volley.job("lambda").progress.reused == len(values)
+
+
+def test_sweep_passes_values_as_they_are():
+    def describe(x):
+        return repr(x)
+
+    values = [(1.0, 1e-05, {1: 5, 0: 1}, datetime.date(2020, 1, 2)), Path("é")]
+    assert [row["value"] for row in volley.sweep(describe, {"x": values}).results()] == [repr(value) for value in values]
+    assert volley.sweep(describe, {"x": [*values, (2,)]}).wait().progress.reused == 2
+    assert volley.sweep(describe, {"x": ["é"]}).results()[0]["value"] == "'é'"
+    assert volley.sweep(describe, [{"x": (2,)}]).results()[0]["value"] == "(2,)"
+
+
+def test_misspelt_metric_is_explained():
+    with pytest.warns(UserWarning, match="have values: .*loss"):
+        assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []
+
+
+def test_changed_settings_and_abandoned_jobs_are_reported(capfd):
+    Path("config.py").write_text("RATE = 1\nOPTIONS: dict = {'a': 1}\nSAME = 1\nTWICE = 1\nTWICE += 1\nKINDS = [1]\nKINDS.append(2)")
+    run_script("""
+import config, signal, volley
+config.RATE = config.OPTIONS["a"] = 2
+volley.map(lambda x: (config.RATE, signal.pause()), [1])
+volley.sweep(lambda x: signal.pause(), {"x": [1]})
+""")
+    printed = capfd.readouterr().err
+    assert re.findall(r"config\.(\w+) differs", printed) == ["RATE", "OPTIONS"]
+    assert "nothing reads its results" in printed and "call wait()" in printed
+
+
+def test_task_can_pickle_what_the_script_defines():
+    script = """
+import multiprocessing, pickle, volley
+class Model: size = 3
+def measure(model): return model.size
+def work(method):
+    with multiprocessing.get_context(method).Pool(1) as pool:
+        return pool.apply(measure, [Model()])
+print(*volley.map(work, ["fork", "spawn", "forkserver"], workdir="."))
+with volley.Executor(1) as pool:
+    print(pickle.loads(pool.submit(pickle.dumps, Model()).result()).size)
+"""
+    assert run_script(script).split() == ["3"] * 4
 
 
 def test_items_fail_alone():
@@ -307,6 +352,8 @@ def test_optimize_takes_reports_and_failures():
         (lambda: volley.map(abs, [1], array=2), "array="),
         (lambda: volley.sweep(lambda lr: 0, {"rate": [1]}), "'lr'"),
         (lambda: volley.sweep(lambda lr: 0, {"lr": [1]}, metric="loss"), "min NAME"),
+        (lambda: volley.map(abs, [1], n_jobs=2), "concurrency="),
+        (lambda: volley.sweep(lambda x: 0, {"x": [(1,), [1]]}), "keep one"),
         (lambda: volley.report({"loss": 1}), "by name"),
         (lambda: volley.report(loss="low"), "not a number"),
     ],

@@ -14,7 +14,7 @@ from typing import IO, Any, Literal
 from ._errors import VolleyError
 from ._job import Job
 from ._pickling import Classes, Failure, decode_value, encode_plain, encode_value, is_plain
-from ._progress import Display
+from ._progress import Display, print_message
 from ._sending import Shipment, scratch_folder
 from ._survey import Survey
 from ._worker import is_async, serve_items, serve_items_concurrently
@@ -77,8 +77,10 @@ def _run_map(
             entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
             space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
+        is_read = False
         try:
             yield None
+            is_read = True
             outcomes = _receive_outcomes(job, events, count, may_retry=bool(needs.get("retries") or needs.get("retry")))
             classes = shipment.survey.classes
             for index, outcome in _sort_outcomes(outcomes) if ordered else outcomes:
@@ -89,6 +91,8 @@ def _run_map(
                 else:
                     yield _to_item_error(job, index, outcome, classes)
         finally:
+            if not is_read and job._running_follower():
+                print_message(f"job {job.id} ({job.name}) ends because nothing reads its results: use list(volley.map(...))\n")
             job.interrupt()
 
 

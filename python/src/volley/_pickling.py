@@ -14,6 +14,7 @@ import marshal
 import math
 import os
 import pickle
+import sys
 import traceback
 import weakref
 from types import CodeType
@@ -102,9 +103,31 @@ class _ValueUnpickler(pickle.Unpickler):
         return found
 
 
-class CallUnpickler(pickle.Unpickler):
+class TaskUnpickler(pickle.Unpickler):
+    """Puts the script's classes and functions into __main__, where pickle, torch.save and multiprocessing look for them."""
+
+    state_setters: tuple[str, ...] = ("_class_setstate", "_function_setstate")
+
+    def __init__(self, data: bytes, main_globals: dict[str, Any] | None = None) -> None:
+        super().__init__(io.BytesIO(data))
+        self._main_globals = main_globals or vars(sys.modules["__main__"])
+
+    def find_class(self, module: str, name: str) -> Any:
+        found, main_globals = super().find_class(module, name), self._main_globals
+
+        def set_state(value: Any, state: Any) -> None:
+            found(value, state)
+            if value.__module__ == "__main__" and value.__qualname__.isidentifier():
+                main_globals[value.__qualname__] = value
+
+        return set_state if module == "cloudpickle.cloudpickle" and name in self.state_setters else found
+
+
+class CallUnpickler(TaskUnpickler):
     """Gives the functions of all calls of an Executor one set of globals, as the standard executors have."""
 
+    # No functions: a spawned process cannot load those of a call, and its Pool would then wait forever.
+    state_setters = ("_class_setstate",)
     script_globals: ClassVar[dict[str, Any]] = {"__name__": "__main__"}
     initialized: ClassVar[set[str]] = set()
     """The globals that the initializer has used. Calls do not replace them with the script's values."""

@@ -6,6 +6,7 @@ from __future__ import annotations
 import io
 import json
 import tempfile
+import warnings
 from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any, Literal
@@ -54,7 +55,11 @@ class Results(list[Row]):
         """Return the `n` best rows by the job's metric, or by a column: "loss" for the lowest, "-score" for the highest."""
         if n < 1:
             raise ValueError(f"n is {n}, want 1 or more")
-        return Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd)
+        best = Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd)
+        if not best and any(row.get("state") == "SUCCEEDED" for row in self):
+            filled = [name for name in self[0] if any(row[name] is not None for row in self)]
+            warnings.warn(f"no row has a value for {by}; these columns have values: {', '.join(filled)}", stacklevel=2)
+        return best
 
     def metrics(self) -> Results:
         """Return a row for each of these tasks and each step at which it has reported metrics."""

@@ -30,6 +30,7 @@ from ._errors import VolleyError
 from ._follower import EventHandler
 from ._job import Job, start
 from ._pickling import dumps
+from ._settings import find_changed_settings
 from ._survey import Survey
 from ._task import in_task
 from ._worker import EXIT_CANNOT_LOAD
@@ -52,6 +53,9 @@ sys.path.insert(0, os.path.abspath("{_FOLDER}/runtime.zip"))
 if __name__ == "__main__":
     from volley._worker import main
     main("{_FOLDER}/function.pickle")
+else:  # in a process that the function has spawned
+    from volley._worker import load_in_child
+    load_in_child(globals())
 """
 
 
@@ -60,6 +64,8 @@ def to_job_keys(name: str, needs: dict[str, Any]) -> dict[str, Any]:
     keys: dict[str, Any] = {"name": name} | {key: value for key, value in needs.items() if value is not None and value != ()}
     for key in keys.keys() & _OWN_KEYS:
         raise TypeError(f"{key}= is not for a function: use volley.run")
+    for key in keys.keys() & {"max_workers", "workers", "n_jobs", "processes"}:
+        raise TypeError(f"{key}= is not an option here: concurrency= limits the processes of a map or sweep")
     resources = {key: keys.pop(key) for key in ("cpu", "memory", "gpu") if key in keys}
     if resources:
         keys["resources"] = {**keys.get("resources", {}), **resources}
@@ -97,7 +103,10 @@ class Shipment:
         on, fresh, version, workdir = (keys.pop(key, None) for key in ("on", "fresh", "version", "workdir"))
         keys["run"] = _to_launch_script(keys.pop("python", None))
         env = keys["env"] = dict(keys.get("env", {}))
-        env["PYTHONPATH"] = os.pathsep.join(filter(None, [*_find_import_roots(), env.get("PYTHONPATH")]))
+        roots = _find_import_roots()
+        for name in find_changed_settings(self.survey.modules, roots):
+            warnings.warn(f"{name} differs from its file, and tasks see the file's value: pass yours as an argument", stacklevel=3)
+        env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)
         if keys.get("reuse") is not False:

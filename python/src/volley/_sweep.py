@@ -3,13 +3,16 @@
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from ._job import Job
+from ._job import Job, _to_yaml
+from ._progress import print_message
 from ._sending import Shipment, name_function
 from ._worker import is_callable_class, run_point
 
@@ -45,7 +48,53 @@ def sweep(
             raise ValueError(f'metric is {metric!r}: want "min NAME" or "max NAME"')
         keys["metric"] = {"name": column, "goal": goal}
     needs["env"] = {**(needs.get("env") or {}), "RESULT_COLUMN": column}  # so that it counts for reuse
-    return shipment.start("run-sweep", keys, {**needs, "stop": stop}, functools.partial(run_point, may_stop=stop is not None))
+    originals = _find_originals(_list_values(space))
+    if originals:
+        # Types count for reuse, and not values: a further point must not run the others again.
+        types = {(name, kind) for (name, _), value in originals.items() for kind in _find_lost_types(value)}
+        needs["env"]["PARAMETER_TYPES"] = shipment.survey.digest(sorted(types, key=repr)).hex()[:32]
+    entry = functools.partial(run_point, may_stop=stop is not None, originals=originals)
+    job = shipment.start("run-sweep", keys, {**needs, "stop": stop}, entry)
+    atexit.register(_report_unfinished, job)
+    return job
+
+
+def _report_unfinished(job: Job) -> None:
+    if job._running_follower() and not job._last_seen().ended:
+        print_message(f"job {job.id} ({job.name}) ends unfinished with the script: call wait() or results() on a sweep\n")
+
+
+def _list_values(space: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yield each value that a sweep spells out, after the name of its parameter."""
+    if space["params"] is None:
+        yield from (pair for point in space["points"] for pair in point.items())
+        return
+    for name, given in space["params"].items():
+        for values in given.values() if isinstance(given, Mapping) else [given]:
+            is_list = getattr(values, "ndim", 0) or (isinstance(values, Sequence) and not isinstance(values, str))
+            if not isinstance(values, range):
+                yield from ((name, value) for value in (values if is_list else [values]))
+
+
+def _find_lost_types(value: Any) -> set[type]:
+    """Return the types in a value that JSON does not keep. NumPy's scalars pass for Python's."""
+    if value is None or type(value) in (str, int, float, bool) or getattr(value, "ndim", None) == 0:
+        return set()
+    lost, members = {type(value)} - {list, dict}, value if isinstance(value, list | tuple) else ()
+    if isinstance(value, Mapping):
+        lost, members = lost | ({type(key) for key in value} - {str}), list(value.values())
+    return lost.union(*map(_find_lost_types, members))
+
+
+def _find_originals(values: Iterable[tuple[str, Any]]) -> dict[tuple[str, str], object]:
+    """Return the values that JSON changes, such as tuples and paths, by their parameter and JSON."""
+    found: dict[tuple[str, str], object] = {}
+    for name, value in values:
+        text = json.dumps(json.loads(_to_yaml(value)), sort_keys=True)
+        first = found.setdefault((name, text), value)
+        if first is not value and _find_lost_types(first) != _find_lost_types(value):
+            raise ValueError(f"{name} has the values {first!r} and {value!r}, which are both {text} in a job: keep one")
+    return {key: value for key, value in found.items() if _find_lost_types(value)}
 
 
 def check_parameters(function: Callable[..., Any], params: Mapping[str, Any]) -> None:

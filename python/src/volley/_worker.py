@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-import io
 import json
 import os
 import signal
@@ -18,7 +17,7 @@ from typing import Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
-from ._pickling import CallUnpickler, Classes, Failure, decode_value, dumps, encode_plain, encode_value, format_trace, loads
+from ._pickling import CallUnpickler, Classes, Failure, TaskUnpickler, decode_value, dumps, encode_plain, encode_value, format_trace, loads
 from ._task import Channel, Stopped, to_json
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
@@ -40,7 +39,7 @@ def _exit_unless_loaded() -> Iterator[None]:
 
 def main(path: str) -> None:
     with _exit_unless_loaded():
-        entry, function, classes, workdir = loads(Path(path).read_bytes())
+        entry, function, classes, workdir = TaskUnpickler(Path(path).read_bytes()).load()
         os.chdir(workdir or ".")
         if is_callable_class(function):
             function = function()
@@ -48,6 +47,11 @@ def main(path: str) -> None:
         entry(function, classes)
     except Exception as error:
         sys.exit(format_trace(error))  # the interpreter's own would lack the source lines
+
+
+def load_in_child(main_globals: dict[str, Any]) -> None:
+    """Give a process that multiprocessing has spawned the script's functions and classes."""
+    TaskUnpickler(Path(main_globals["__file__"]).with_name("function.pickle").read_bytes(), main_globals).load()
 
 
 def is_callable_class(function: object) -> bool:
@@ -70,11 +74,13 @@ def _raise_stopped(number: int, frame: object) -> NoReturn:
     raise Stopped(128 + number)
 
 
-def run_point(function: Any, classes: Classes, *, may_stop: bool) -> None:
-    """Run one point of a sweep."""
+def run_point(function: Any, classes: Classes, *, may_stop: bool, originals: dict[tuple[str, str], object]) -> None:
+    """Run one point of a sweep. `originals` has the values that JSON changes, by their parameter and JSON."""
     if may_stop:
         signal.signal(signal.SIGTERM, _raise_stopped)
-    value = _await_result(function(**json.loads(os.environ.get("VOLLEY_PARAMS", "{}"))))
+    point = json.loads(os.environ.get("VOLLEY_PARAMS", "{}"))
+    arguments = {name: originals.get((name, json.dumps(plain, sort_keys=True)), plain) for name, plain in point.items()}
+    value = _await_result(function(**arguments))
     if value is not None:
         text = to_json(dict(value) if isinstance(value, Mapping) else {os.environ["RESULT_COLUMN"]: value})
         if len(text) > _MAX_RESULT_BYTES:
@@ -85,7 +91,7 @@ def run_point(function: Any, classes: Classes, *, may_stop: bool) -> None:
 def _encode_row(value: object, classes: Classes) -> str:
     row = "".join(encode_plain(encode_value("value", value, classes), 0))
     if len(row) > _MAX_ROW_BYTES:
-        raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file, and return its path")
+        raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file with workdir='.', and return its path")
     return row
 
 
@@ -141,7 +147,7 @@ def serve_items_concurrently(function: Any, classes: Classes, *, batch: int) -> 
 def run_call(call: bytes, *, is_initializer: bool = False) -> bytes:
     """Run a pickled call of an Executor, and return the pickle of its result or Failure."""
     try:
-        value = _await_result(CallUnpickler(io.BytesIO(call)).load()())
+        value = _await_result(CallUnpickler(call).load()())
         if is_initializer:
             CallUnpickler.initialized.update(CallUnpickler.script_globals)
         return dumps(None if is_initializer else value)
