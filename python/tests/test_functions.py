@@ -75,6 +75,17 @@ def test_sweep_passes_values_as_they_are():
     assert volley.sweep(describe, [{"x": (2,)}]).results()[0]["value"] == "(2,)"
 
 
+def test_sweep_brings_the_files_that_its_points_name():
+    def read(file, folders):
+        return file.read_text() + Path(folders[0], "n.txt").read_text()
+
+    Path("data").mkdir()
+    Path("first.txt").write_text("1")
+    for text in "a", "bb":
+        Path("data/n.txt").write_text(text)
+        assert volley.sweep(read, {"file": [Path("first.txt")], "folders": [["data"]]}).results()[0]["value"] == "1" + text
+
+
 def test_misspelt_metric_is_explained():
     with pytest.warns(UserWarning, match="have values: .*loss"):
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []

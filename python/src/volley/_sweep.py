@@ -8,10 +8,12 @@ import contextlib
 import functools
 import inspect
 import json
+import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ._job import Job, _to_yaml
+from ._pickling import is_plain
 from ._progress import print_message
 from ._sending import Shipment, name_function
 from ._worker import is_callable_class, run_point
@@ -48,7 +50,9 @@ def sweep(
             raise ValueError(f'metric is {metric!r}: want "min NAME" or "max NAME"')
         keys["metric"] = {"name": column, "goal": goal}
     needs["env"] = {**(needs.get("env") or {}), "RESULT_COLUMN": column}  # so that it counts for reuse
-    originals = _find_originals(_list_values(space))
+    texts: list[str] = []
+    originals = _find_originals(_list_values(space), texts)
+    shipment.survey.texts.update(text for text in texts if not os.path.isabs(text))  # files to copy; volley watches the others
     if originals:
         # Types count for reuse, and not values: a further point must not run the others again.
         types = {(name, kind) for (name, _), value in originals.items() for kind in _find_lost_types(value)}
@@ -86,11 +90,13 @@ def _find_lost_types(value: Any) -> set[type]:
     return lost.union(*map(_find_lost_types, members))
 
 
-def _find_originals(values: Iterable[tuple[str, Any]]) -> dict[tuple[str, str], object]:
-    """Return the values that JSON changes, such as tuples and paths, by their parameter and JSON."""
+def _find_originals(values: Iterable[tuple[str, Any]], texts: list[str]) -> dict[tuple[str, str], object]:
+    """Return the values that JSON changes, such as tuples and paths, by their parameter and JSON. Add all their texts to `texts`."""
     found: dict[tuple[str, str], object] = {}
     for name, value in values:
-        text = json.dumps(json.loads(_to_yaml(value)), sort_keys=True)
+        plain = json.loads(_to_yaml(value))
+        is_plain(plain, texts)
+        text = json.dumps(plain, sort_keys=True)
         first = found.setdefault((name, text), value)
         if first is not value and _find_lost_types(first) != _find_lost_types(value):
             raise ValueError(f"{name} has the values {first!r} and {value!r}, which are both {text} in a job: keep one")
