@@ -2370,6 +2370,9 @@ type Grant struct {
 	// of the worker has or is queued for. Both jobs are of one class, with one task,
 	// or arrays of one queue that ask for the same room. Parallel is then 1.
 	Behind uint64 `protobuf:"varint,8,opt,name=behind,proto3" json:"behind,omitempty"`
+	// With behind, for jobs with one task: the leases of the slot may differ in queue
+	// and place.
+	AcrossQueues bool `protobuf:"varint,10,opt,name=across_queues,json=acrossQueues,proto3" json:"across_queues,omitempty"`
 	// The pool that a new lease is charged to. Empty: the one that the job's
 	// placement names, or else the built-in one.
 	Pool          string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -2461,6 +2464,13 @@ func (x *Grant) GetBehind() uint64 {
 		return x.Behind
 	}
 	return 0
+}
+
+func (x *Grant) GetAcrossQueues() bool {
+	if x != nil {
+		return x.AcrossQueues
+	}
+	return false
 }
 
 func (x *Grant) GetPool() string {
@@ -6493,7 +6503,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"deadlineAt\"'\n" +
 	"\n" +
 	"NodeForget\x12\x19\n" +
-	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xe9\x01\n" +
+	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\x94\x02\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x10\n" +
@@ -6502,7 +6512,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\bparallel\x18\x05 \x01(\rR\bparallel\x12\x12\n" +
 	"\x04runs\x18\x06 \x03(\x04R\x04runs\x12\x18\n" +
 	"\adevices\x18\a \x03(\rR\adevices\x12\x1c\n" +
-	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\x12\x18\n" +
+	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\x12)\n" +
+	"\racross_queues\x18\n" +
+	" \x01(\bB\x04\x80\xd3\x18\bR\facrossQueues\x12\x18\n" +
 	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"m\n" +
 	"\fDeviceChange\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
