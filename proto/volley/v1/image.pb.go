@@ -341,11 +341,15 @@ type ImageVariant struct {
 	// The lowest first.
 	Layers []*ImageLayer `protobuf:"bytes,2,rep,name=layers,proto3" json:"layers,omitempty"`
 	// ENV, as NAME=VALUE, ENTRYPOINT, CMD, USER and WORKDIR of its configuration.
-	Env           []string `protobuf:"bytes,3,rep,name=env,proto3" json:"env,omitempty"`
-	Entrypoint    []string `protobuf:"bytes,4,rep,name=entrypoint,proto3" json:"entrypoint,omitempty"`
-	Cmd           []string `protobuf:"bytes,5,rep,name=cmd,proto3" json:"cmd,omitempty"`
-	User          string   `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	Directory     string   `protobuf:"bytes,7,opt,name=directory,proto3" json:"directory,omitempty"`
+	Env        []string `protobuf:"bytes,3,rep,name=env,proto3" json:"env,omitempty"`
+	Entrypoint []string `protobuf:"bytes,4,rep,name=entrypoint,proto3" json:"entrypoint,omitempty"`
+	Cmd        []string `protobuf:"bytes,5,rep,name=cmd,proto3" json:"cmd,omitempty"`
+	User       string   `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	Directory  string   `protobuf:"bytes,7,opt,name=directory,proto3" json:"directory,omitempty"`
+	// STOPSIGNAL, as a name or a number, and the sorted paths of VOLUME. Only jobs
+	// of AWS Batch heed them.
+	StopSignal    string   `protobuf:"bytes,380,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
+	Volumes       []string `protobuf:"bytes,381,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +431,20 @@ func (x *ImageVariant) GetDirectory() string {
 		return x.Directory
 	}
 	return ""
+}
+
+func (x *ImageVariant) GetStopSignal() string {
+	if x != nil {
+		return x.StopSignal
+	}
+	return ""
+}
+
+func (x *ImageVariant) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
 }
 
 // ImageLayer is a tar archive: plain, gzip or zstd.
@@ -976,7 +994,7 @@ const file_volley_v1_image_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\x03 \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"repository\x129\n" +
-	"\bvariants\x18\x04 \x03(\v2\x17.volley.v1.ImageVariantB\x04\x80\xd3\x18\aR\bvariants\"\xf9\x01\n" +
+	"\bvariants\x18\x04 \x03(\v2\x17.volley.v1.ImageVariantB\x04\x80\xd3\x18\aR\bvariants\"\xc2\x02\n" +
 	"\fImageVariant\x12 \n" +
 	"\bplatform\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\bplatform\x123\n" +
 	"\x06layers\x18\x02 \x03(\v2\x15.volley.v1.ImageLayerB\x04\x80\xd3\x18\aR\x06layers\x12\x16\n" +
@@ -986,7 +1004,10 @@ const file_volley_v1_image_proto_rawDesc = "" +
 	"entrypoint\x12\x16\n" +
 	"\x03cmd\x18\x05 \x03(\tB\x04\x80\xd3\x18\aR\x03cmd\x12\x18\n" +
 	"\x04user\x18\x06 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\"\n" +
-	"\tdirectory\x18\a \x01(\tB\x04\x80\xd3\x18\aR\tdirectory\"D\n" +
+	"\tdirectory\x18\a \x01(\tB\x04\x80\xd3\x18\aR\tdirectory\x12&\n" +
+	"\vstop_signal\x18\xfc\x02 \x01(\tB\x04\x80\xd3\x18\bR\n" +
+	"stopSignal\x12\x1f\n" +
+	"\avolumes\x18\xfd\x02 \x03(\tB\x04\x80\xd3\x18\bR\avolumes\"D\n" +
 	"\n" +
 	"ImageLayer\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x06digest\x12\x18\n" +

@@ -1623,6 +1623,8 @@ type AwsJob struct {
 	// is named as in valueFrom (value). At submit they become JobSpec.secrets.
 	SecretSources []*Label  `protobuf:"bytes,11,rep,name=secret_sources,json=secretSources,proto3" json:"secret_sources,omitempty"`
 	Ulimits       []*Ulimit `protobuf:"bytes,12,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
+	// GOOS/GOARCH. At submit the image loses its other variants. Empty: any.
+	Platform      string `protobuf:"bytes,380,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1704,6 +1706,13 @@ func (x *AwsJob) GetUlimits() []*Ulimit {
 		return x.Ulimits
 	}
 	return nil
+}
+
+func (x *AwsJob) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
 }
 
 // Ulimit is a limit of setrlimit(2). A task gets at most the hard limit of its worker.
@@ -5751,7 +5760,10 @@ type Attempt struct {
 	// files in. This and `no_workdir` are set only in DescribeJobs of one task.
 	Workdir string `protobuf:"bytes,11,opt,name=workdir,proto3" json:"workdir,omitempty"`
 	// Why `workdir` is not set: "it left no files", "node gpu-1 is not connected".
-	NoWorkdir     string `protobuf:"bytes,12,opt,name=no_workdir,json=noWorkdir,proto3" json:"no_workdir,omitempty"`
+	NoWorkdir string `protobuf:"bytes,12,opt,name=no_workdir,json=noWorkdir,proto3" json:"no_workdir,omitempty"`
+	// Of a rank that runs: where the other ranks reach its node. Only in
+	// DescribeJobs with `brief`.
+	Address       string `protobuf:"bytes,380,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5866,6 +5878,13 @@ func (x *Attempt) GetWorkdir() string {
 func (x *Attempt) GetNoWorkdir() string {
 	if x != nil {
 		return x.NoWorkdir
+	}
+	return ""
+}
+
+func (x *Attempt) GetAddress() string {
+	if x != nil {
+		return x.Address
 	}
 	return ""
 }
@@ -6467,7 +6486,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"definition\x126\n" +
 	"\n" +
 	"parameters\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\n" +
-	"parameters\"\xad\x02\n" +
+	"parameters\"\xd0\x02\n" +
 	"\x06AwsJob\x12!\n" +
 	"\tid_prefix\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\bidPrefix\x12\x18\n" +
 	"\x04json\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x04json\x12%\n" +
@@ -6477,7 +6496,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06region\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\aR\x06region\x12=\n" +
 	"\x0esecret_sources\x18\v \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\rsecretSources\x121\n" +
-	"\aulimits\x18\f \x03(\v2\x11.volley.v1.UlimitB\x04\x80\xd3\x18\aR\aulimits\"V\n" +
+	"\aulimits\x18\f \x03(\v2\x11.volley.v1.UlimitB\x04\x80\xd3\x18\aR\aulimits\x12!\n" +
+	"\bplatform\x18\xfc\x02 \x01(\tB\x04\x80\xd3\x18\bR\bplatform\"V\n" +
 	"\x06Ulimit\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12\x18\n" +
 	"\x04soft\x18\x02 \x01(\x03B\x04\x80\xd3\x18\aR\x04soft\x12\x18\n" +
@@ -6817,7 +6837,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"2\n" +
 	"\x04Best\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value\"\x87\x03\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\"\xa2\x03\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x1d\n" +
 	"\n" +
@@ -6834,7 +6854,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	" \x01(\v2\x13.volley.v1.GpuUsageR\x03gpu\x12\x18\n" +
 	"\aworkdir\x18\v \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
-	"no_workdir\x18\f \x01(\tR\tnoWorkdirB\f\n" +
+	"no_workdir\x18\f \x01(\tR\tnoWorkdir\x12\x19\n" +
+	"\aaddress\x18\xfc\x02 \x01(\tR\aaddressB\f\n" +
 	"\n" +
 	"_exit_code\"\xc2\x03\n" +
 	"\bGpuUsage\x12\x18\n" +

@@ -282,7 +282,9 @@ type Spawn struct {
 	// Unset: the process sees the files of the node. Only for a supervisor that has Welcome.images.
 	Container *Container `protobuf:"bytes,23,opt,name=container" json:"container,omitempty"`
 	// See runner.Limits.SampleMemory. An older supervisor sets RLIMIT_DATA instead.
-	SampleMemory  bool `protobuf:"varint,24,opt,name=sample_memory,json=sampleMemory" json:"sample_memory,omitempty"`
+	SampleMemory bool `protobuf:"varint,24,opt,name=sample_memory,json=sampleMemory" json:"sample_memory,omitempty"`
+	// See runner.Spec.StopSignal. An older supervisor sends SIGTERM to the process group.
+	StopSignal    uint32 `protobuf:"varint,25,opt,name=stop_signal,json=stopSignal" json:"stop_signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +487,13 @@ func (x *Spawn) GetSampleMemory() bool {
 	return false
 }
 
+func (x *Spawn) GetStopSignal() uint32 {
+	if x != nil {
+		return x.StopSignal
+	}
+	return 0
+}
+
 // Container is runner.Container, where its fields are described.
 type Container struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -496,6 +505,7 @@ type Container struct {
 	ReadOnly          bool                   `protobuf:"varint,6,opt,name=read_only,json=readOnly" json:"read_only,omitempty"`
 	Directory         string                 `protobuf:"bytes,7,opt,name=directory" json:"directory,omitempty"`
 	Gpus              []string               `protobuf:"bytes,8,rep,name=gpus" json:"gpus,omitempty"`
+	DockerVolumes     bool                   `protobuf:"varint,9,opt,name=docker_volumes,json=dockerVolumes" json:"docker_volumes,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -584,6 +594,13 @@ func (x *Container) GetGpus() []string {
 		return x.Gpus
 	}
 	return nil
+}
+
+func (x *Container) GetDockerVolumes() bool {
+	if x != nil {
+		return x.DockerVolumes
+	}
+	return false
 }
 
 // Started reports the process of a Spawn.
@@ -1645,7 +1662,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xc6\x06\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xe7\x06\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -1676,7 +1693,9 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x0eshared_sandbox\x18\x15 \x01(\tR\rsharedSandbox\x12'\n" +
 	"\x0fsandbox_sharers\x18\x16 \x01(\rR\x0esandboxSharers\x12=\n" +
 	"\tcontainer\x18\x17 \x01(\v2\x1f.volley.supervisor.v1.ContainerR\tcontainer\x12#\n" +
-	"\rsample_memory\x18\x18 \x01(\bR\fsampleMemory\"\xee\x01\n" +
+	"\rsample_memory\x18\x18 \x01(\bR\fsampleMemory\x12\x1f\n" +
+	"\vstop_signal\x18\x19 \x01(\rR\n" +
+	"stopSignal\"\x95\x02\n" +
 	"\tContainer\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\tR\x04root\x12\x12\n" +
@@ -1685,7 +1704,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x13shared_memory_bytes\x18\x05 \x01(\x03R\x11sharedMemoryBytes\x12\x1b\n" +
 	"\tread_only\x18\x06 \x01(\bR\breadOnly\x12\x1c\n" +
 	"\tdirectory\x18\a \x01(\tR\tdirectory\x12\x12\n" +
-	"\x04gpus\x18\b \x03(\tR\x04gpus\"-\n" +
+	"\x04gpus\x18\b \x03(\tR\x04gpus\x12%\n" +
+	"\x0edocker_volumes\x18\t \x01(\bR\rdockerVolumes\"-\n" +
 	"\aStarted\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\"\xdc\x02\n" +
