@@ -460,8 +460,8 @@ func (x *LimitUse) GetQuantity() uint32 {
 	return 0
 }
 
-// LimitInfo is a limit and its usage. Except for `limit`, it covers the time
-// since the current leader was elected.
+// LimitInfo is a limit and its usage. Its counters begin when the limit is
+// created; after a crash the last seconds may be missing.
 type LimitInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -505,7 +505,9 @@ type LimitInfo struct {
 	Today []*LimitUsage `protobuf:"bytes,17,rep,name=today,proto3" json:"today,omitempty"`
 	// For a non-replenishable limit: the slots used since it was created, including
 	// those held now.
-	UsedUp        uint64 `protobuf:"varint,18,opt,name=used_up,json=usedUp,proto3" json:"used_up,omitempty"`
+	UsedUp uint64 `protobuf:"varint,18,opt,name=used_up,json=usedUp,proto3" json:"used_up,omitempty"`
+	// Unset: there was none.
+	LastRefusal   *UpstreamRefusal `protobuf:"bytes,395,opt,name=last_refusal,json=lastRefusal,proto3" json:"last_refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,6 +668,79 @@ func (x *LimitInfo) GetUsedUp() uint64 {
 	return 0
 }
 
+func (x *LimitInfo) GetLastRefusal() *UpstreamRefusal {
+	if x != nil {
+		return x.LastRefusal
+	}
+	return nil
+}
+
+// UpstreamRefusal is a response with which the upstream server of a limit has
+// refused a request.
+type UpstreamRefusal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its status and the server's own words: one line of about 300 bytes at most.
+	// Empty for a caller who may not read the output of the job.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The job that made the request; 0: none.
+	Job uint64 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`
+	// It named no retry time, so the limit has chosen the length of the pause.
+	Backoff       bool `protobuf:"varint,3,opt,name=backoff,proto3" json:"backoff,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpstreamRefusal) Reset() {
+	*x = UpstreamRefusal{}
+	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpstreamRefusal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpstreamRefusal) ProtoMessage() {}
+
+func (x *UpstreamRefusal) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpstreamRefusal.ProtoReflect.Descriptor instead.
+func (*UpstreamRefusal) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *UpstreamRefusal) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *UpstreamRefusal) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *UpstreamRefusal) GetBackoff() bool {
+	if x != nil {
+		return x.Backoff
+	}
+	return false
+}
+
 // LimitUsage is what a job has used of a limit in a day.
 type LimitUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -682,7 +757,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +769,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +782,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LimitUsage) GetUser() string {
@@ -755,7 +830,7 @@ type LimitClient struct {
 
 func (x *LimitClient) Reset() {
 	*x = LimitClient{}
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +842,7 @@ func (x *LimitClient) String() string {
 func (*LimitClient) ProtoMessage() {}
 
 func (x *LimitClient) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +855,7 @@ func (x *LimitClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitClient.ProtoReflect.Descriptor instead.
 func (*LimitClient) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LimitClient) GetNode() string {
@@ -844,7 +919,7 @@ type PutLimitRequest struct {
 
 func (x *PutLimitRequest) Reset() {
 	*x = PutLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +931,7 @@ func (x *PutLimitRequest) String() string {
 func (*PutLimitRequest) ProtoMessage() {}
 
 func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +944,7 @@ func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitRequest.ProtoReflect.Descriptor instead.
 func (*PutLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PutLimitRequest) GetLimit() *Limit {
@@ -916,7 +991,7 @@ type PutLimitResponse struct {
 
 func (x *PutLimitResponse) Reset() {
 	*x = PutLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +1003,7 @@ func (x *PutLimitResponse) String() string {
 func (*PutLimitResponse) ProtoMessage() {}
 
 func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1016,7 @@ func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitResponse.ProtoReflect.Descriptor instead.
 func (*PutLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutLimitResponse) GetLimit() *Limit {
@@ -961,7 +1036,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1048,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1061,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListLimitsRequest) GetNames() []string {
@@ -1005,7 +1080,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1092,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1105,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListLimitsResponse) GetLimits() []*LimitInfo {
@@ -1052,7 +1127,7 @@ type DeleteLimitRequest struct {
 
 func (x *DeleteLimitRequest) Reset() {
 	*x = DeleteLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1139,7 @@ func (x *DeleteLimitRequest) String() string {
 func (*DeleteLimitRequest) ProtoMessage() {}
 
 func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1152,7 @@ func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteLimitRequest) GetName() string {
@@ -1102,7 +1177,7 @@ type DeleteLimitResponse struct {
 
 func (x *DeleteLimitResponse) Reset() {
 	*x = DeleteLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1189,7 @@ func (x *DeleteLimitResponse) String() string {
 func (*DeleteLimitResponse) ProtoMessage() {}
 
 func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1202,7 @@ func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
 }
 
 // PermitRequest is a worker's message about permits. A new stream starts with
@@ -1160,7 +1235,7 @@ type PermitRequest struct {
 
 func (x *PermitRequest) Reset() {
 	*x = PermitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1247,7 @@ func (x *PermitRequest) String() string {
 func (*PermitRequest) ProtoMessage() {}
 
 func (x *PermitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1260,7 @@ func (x *PermitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRequest.ProtoReflect.Descriptor instead.
 func (*PermitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PermitRequest) GetSent() int64 {
@@ -1255,7 +1330,7 @@ type UnusedPermit struct {
 
 func (x *UnusedPermit) Reset() {
 	*x = UnusedPermit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1342,7 @@ func (x *UnusedPermit) String() string {
 func (*UnusedPermit) ProtoMessage() {}
 
 func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1355,7 @@ func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPermit.ProtoReflect.Descriptor instead.
 func (*UnusedPermit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UnusedPermit) GetId() uint64 {
@@ -1325,7 +1400,7 @@ type PermitWant struct {
 
 func (x *PermitWant) Reset() {
 	*x = PermitWant{}
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1412,7 @@ func (x *PermitWant) String() string {
 func (*PermitWant) ProtoMessage() {}
 
 func (x *PermitWant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1425,7 @@ func (x *PermitWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitWant.ProtoReflect.Descriptor instead.
 func (*PermitWant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PermitWant) GetId() uint64 {
@@ -1416,7 +1491,7 @@ type HeldSlot struct {
 
 func (x *HeldSlot) Reset() {
 	*x = HeldSlot{}
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1503,7 @@ func (x *HeldSlot) String() string {
 func (*HeldSlot) ProtoMessage() {}
 
 func (x *HeldSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1516,7 @@ func (x *HeldSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSlot.ProtoReflect.Descriptor instead.
 func (*HeldSlot) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HeldSlot) GetLimit() string {
@@ -1494,15 +1569,17 @@ type LimitSignal struct {
 	// errors.
 	Answers *Answers `protobuf:"bytes,8,opt,name=answers,proto3" json:"answers,omitempty"`
 	Errors  *Answers `protobuf:"bytes,9,opt,name=errors,proto3" json:"errors,omitempty"`
-	// The job that `more` and `less` belong to; 0: none, or not given.
-	Job           uint64 `protobuf:"varint,10,opt,name=job,proto3" json:"job,omitempty"`
+	// The job that `more`, `less` and `reason` belong to; 0: none, or not given.
+	Job uint64 `protobuf:"varint,10,opt,name=job,proto3" json:"job,omitempty"`
+	// Of the last of the refusals, see UpstreamRefusal.
+	Reason        string `protobuf:"bytes,395,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LimitSignal) Reset() {
 	*x = LimitSignal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1591,7 @@ func (x *LimitSignal) String() string {
 func (*LimitSignal) ProtoMessage() {}
 
 func (x *LimitSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1604,7 @@ func (x *LimitSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSignal.ProtoReflect.Descriptor instead.
 func (*LimitSignal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LimitSignal) GetLimit() string {
@@ -1600,6 +1677,13 @@ func (x *LimitSignal) GetJob() uint64 {
 	return 0
 }
 
+func (x *LimitSignal) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Answers sums up the time from request to first byte of some responses.
 type Answers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1612,7 +1696,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1708,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1721,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Answers) GetCount() uint32 {
@@ -1670,7 +1754,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1766,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1779,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Credit) GetDimension() string {
@@ -1746,7 +1830,7 @@ type PermitResponse struct {
 
 func (x *PermitResponse) Reset() {
 	*x = PermitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1842,7 @@ func (x *PermitResponse) String() string {
 func (*PermitResponse) ProtoMessage() {}
 
 func (x *PermitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1855,7 @@ func (x *PermitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitResponse.ProtoReflect.Descriptor instead.
 func (*PermitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PermitResponse) GetSent() int64 {
@@ -1844,7 +1928,7 @@ type PermitBlock struct {
 
 func (x *PermitBlock) Reset() {
 	*x = PermitBlock{}
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +1940,7 @@ func (x *PermitBlock) String() string {
 func (*PermitBlock) ProtoMessage() {}
 
 func (x *PermitBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +1953,7 @@ func (x *PermitBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitBlock.ProtoReflect.Descriptor instead.
 func (*PermitBlock) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PermitBlock) GetId() uint64 {
@@ -1951,7 +2035,7 @@ type PermitRefusal struct {
 
 func (x *PermitRefusal) Reset() {
 	*x = PermitRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2047,7 @@ func (x *PermitRefusal) String() string {
 func (*PermitRefusal) ProtoMessage() {}
 
 func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2060,7 @@ func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRefusal.ProtoReflect.Descriptor instead.
 func (*PermitRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PermitRefusal) GetId() uint64 {
@@ -2042,7 +2126,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"spacing_ms\x18\x04 \x01(\x03R\tspacingMs\x12 \n" +
-	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\x92\x04\n" +
+	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\xd2\x04\n" +
 	"\tLimitInfo\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x04R\agranted\x12\x18\n" +
@@ -2065,7 +2149,12 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
 	"spacing_us\x18\x10 \x01(\x03R\tspacingUs\x12+\n" +
 	"\x05today\x18\x11 \x03(\v2\x15.volley.v1.LimitUsageR\x05today\x12\x17\n" +
-	"\aused_up\x18\x12 \x01(\x04R\x06usedUp\"s\n" +
+	"\aused_up\x18\x12 \x01(\x04R\x06usedUp\x12>\n" +
+	"\flast_refusal\x18\x8b\x03 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\"U\n" +
+	"\x0fUpstreamRefusal\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
+	"\abackoff\x18\x03 \x01(\bR\abackoff\"s\n" +
 	"\n" +
 	"LimitUsage\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
@@ -2120,7 +2209,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
 	"\x03job\x18\x03 \x01(\x04R\x03job\x12\x1a\n" +
-	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xb6\x02\n" +
+	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xcf\x02\n" +
 	"\vLimitSignal\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x1a\n" +
 	"\brefusals\x18\x02 \x01(\rR\brefusals\x12\x17\n" +
@@ -2132,7 +2221,8 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\aanswers\x18\b \x01(\v2\x12.volley.v1.AnswersR\aanswers\x12*\n" +
 	"\x06errors\x18\t \x01(\v2\x12.volley.v1.AnswersR\x06errors\x12\x10\n" +
 	"\x03job\x18\n" +
-	" \x01(\x04R\x03job\"8\n" +
+	" \x01(\x04R\x03job\x12\x17\n" +
+	"\x06reason\x18\x8b\x03 \x01(\tR\x06reason\"8\n" +
 	"\aAnswers\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12\x17\n" +
 	"\atook_us\x18\x02 \x01(\x03R\x06tookUs\"h\n" +
@@ -2187,7 +2277,7 @@ func file_volley_v1_limit_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_limit_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_volley_v1_limit_proto_goTypes = []any{
 	(Calendar)(0),               // 0: volley.v1.Calendar
 	(*Limit)(nil),               // 1: volley.v1.Limit
@@ -2195,63 +2285,65 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*Cost)(nil),                // 3: volley.v1.Cost
 	(*LimitUse)(nil),            // 4: volley.v1.LimitUse
 	(*LimitInfo)(nil),           // 5: volley.v1.LimitInfo
-	(*LimitUsage)(nil),          // 6: volley.v1.LimitUsage
-	(*LimitClient)(nil),         // 7: volley.v1.LimitClient
-	(*PutLimitRequest)(nil),     // 8: volley.v1.PutLimitRequest
-	(*PutLimitResponse)(nil),    // 9: volley.v1.PutLimitResponse
-	(*ListLimitsRequest)(nil),   // 10: volley.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),  // 11: volley.v1.ListLimitsResponse
-	(*DeleteLimitRequest)(nil),  // 12: volley.v1.DeleteLimitRequest
-	(*DeleteLimitResponse)(nil), // 13: volley.v1.DeleteLimitResponse
-	(*PermitRequest)(nil),       // 14: volley.v1.PermitRequest
-	(*UnusedPermit)(nil),        // 15: volley.v1.UnusedPermit
-	(*PermitWant)(nil),          // 16: volley.v1.PermitWant
-	(*HeldSlot)(nil),            // 17: volley.v1.HeldSlot
-	(*LimitSignal)(nil),         // 18: volley.v1.LimitSignal
-	(*Answers)(nil),             // 19: volley.v1.Answers
-	(*Credit)(nil),              // 20: volley.v1.Credit
-	(*PermitResponse)(nil),      // 21: volley.v1.PermitResponse
-	(*PermitBlock)(nil),         // 22: volley.v1.PermitBlock
-	(*PermitRefusal)(nil),       // 23: volley.v1.PermitRefusal
-	(*Tag)(nil),                 // 24: volley.v1.Tag
+	(*UpstreamRefusal)(nil),     // 6: volley.v1.UpstreamRefusal
+	(*LimitUsage)(nil),          // 7: volley.v1.LimitUsage
+	(*LimitClient)(nil),         // 8: volley.v1.LimitClient
+	(*PutLimitRequest)(nil),     // 9: volley.v1.PutLimitRequest
+	(*PutLimitResponse)(nil),    // 10: volley.v1.PutLimitResponse
+	(*ListLimitsRequest)(nil),   // 11: volley.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),  // 12: volley.v1.ListLimitsResponse
+	(*DeleteLimitRequest)(nil),  // 13: volley.v1.DeleteLimitRequest
+	(*DeleteLimitResponse)(nil), // 14: volley.v1.DeleteLimitResponse
+	(*PermitRequest)(nil),       // 15: volley.v1.PermitRequest
+	(*UnusedPermit)(nil),        // 16: volley.v1.UnusedPermit
+	(*PermitWant)(nil),          // 17: volley.v1.PermitWant
+	(*HeldSlot)(nil),            // 18: volley.v1.HeldSlot
+	(*LimitSignal)(nil),         // 19: volley.v1.LimitSignal
+	(*Answers)(nil),             // 20: volley.v1.Answers
+	(*Credit)(nil),              // 21: volley.v1.Credit
+	(*PermitResponse)(nil),      // 22: volley.v1.PermitResponse
+	(*PermitBlock)(nil),         // 23: volley.v1.PermitBlock
+	(*PermitRefusal)(nil),       // 24: volley.v1.PermitRefusal
+	(*Tag)(nil),                 // 25: volley.v1.Tag
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	24, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	25, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
 	0,  // 2: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
 	3,  // 3: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
 	1,  // 4: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
-	7,  // 5: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
-	6,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
-	3,  // 7: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 8: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 9: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
-	1,  // 10: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	5,  // 11: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	16, // 12: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	17, // 13: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	18, // 14: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	15, // 15: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	4,  // 16: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	3,  // 17: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	20, // 18: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	19, // 19: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	19, // 20: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	22, // 21: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	23, // 22: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	8,  // 23: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	10, // 24: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	12, // 25: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	14, // 26: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	9,  // 27: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	11, // 28: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	13, // 29: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	21, // 30: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	27, // [27:31] is the sub-list for method output_type
-	23, // [23:27] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	8,  // 5: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
+	7,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
+	6,  // 7: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	3,  // 8: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 9: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 10: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 11: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	5,  // 12: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	17, // 13: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	18, // 14: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	19, // 15: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	16, // 16: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	4,  // 17: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	3,  // 18: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	21, // 19: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	20, // 20: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	20, // 21: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	23, // 22: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	24, // 23: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	9,  // 24: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	11, // 25: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	13, // 26: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	15, // 27: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	10, // 28: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	12, // 29: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	14, // 30: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	22, // 31: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	28, // [28:32] is the sub-list for method output_type
+	24, // [24:28] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2267,7 +2359,7 @@ func file_volley_v1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_limit_proto_rawDesc), len(file_volley_v1_limit_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

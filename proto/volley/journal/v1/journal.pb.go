@@ -3180,7 +3180,9 @@ type LimitTally struct {
 	// one before.
 	Day int64 `protobuf:"varint,2,opt,name=day,proto3" json:"day,omitempty"`
 	// Each replaces the entry of its user and job.
-	Usage         []*v1.LimitUsage `protobuf:"bytes,3,rep,name=usage,proto3" json:"usage,omitempty"`
+	Usage []*v1.LimitUsage `protobuf:"bytes,3,rep,name=usage,proto3" json:"usage,omitempty"`
+	// Replaces the earlier totals.
+	Totals        *LimitTotals `protobuf:"bytes,395,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3236,6 +3238,98 @@ func (x *LimitTally) GetUsage() []*v1.LimitUsage {
 	return nil
 }
 
+func (x *LimitTally) GetTotals() *LimitTotals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+// LimitTotals has the counters of volley.v1.LimitInfo, since the limit was created.
+type LimitTotals struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Granted       uint64                 `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	WouldWait     uint64                 `protobuf:"varint,2,opt,name=would_wait,json=wouldWait,proto3" json:"would_wait,omitempty"`
+	Late          uint64                 `protobuf:"varint,3,opt,name=late,proto3" json:"late,omitempty"`
+	Refusals      uint64                 `protobuf:"varint,4,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	RefusedAtMs   int64                  `protobuf:"varint,5,opt,name=refused_at_ms,json=refusedAtMs,proto3" json:"refused_at_ms,omitempty"`
+	LastRefusal   *v1.UpstreamRefusal    `protobuf:"bytes,6,opt,name=last_refusal,json=lastRefusal,proto3" json:"last_refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitTotals) Reset() {
+	*x = LimitTotals{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitTotals) ProtoMessage() {}
+
+func (x *LimitTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitTotals.ProtoReflect.Descriptor instead.
+func (*LimitTotals) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *LimitTotals) GetGranted() uint64 {
+	if x != nil {
+		return x.Granted
+	}
+	return 0
+}
+
+func (x *LimitTotals) GetWouldWait() uint64 {
+	if x != nil {
+		return x.WouldWait
+	}
+	return 0
+}
+
+func (x *LimitTotals) GetLate() uint64 {
+	if x != nil {
+		return x.Late
+	}
+	return 0
+}
+
+func (x *LimitTotals) GetRefusals() uint64 {
+	if x != nil {
+		return x.Refusals
+	}
+	return 0
+}
+
+func (x *LimitTotals) GetRefusedAtMs() int64 {
+	if x != nil {
+		return x.RefusedAtMs
+	}
+	return 0
+}
+
+func (x *LimitTotals) GetLastRefusal() *v1.UpstreamRefusal {
+	if x != nil {
+		return x.LastRefusal
+	}
+	return nil
+}
+
 // LimitLedger replaces the limit's previous ledger.
 type LimitLedger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3267,7 +3361,7 @@ type LimitLedger struct {
 
 func (x *LimitLedger) Reset() {
 	*x = LimitLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3373,7 @@ func (x *LimitLedger) String() string {
 func (*LimitLedger) ProtoMessage() {}
 
 func (x *LimitLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3386,7 @@ func (x *LimitLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitLedger.ProtoReflect.Descriptor instead.
 func (*LimitLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LimitLedger) GetLimit() string {
@@ -3380,7 +3474,7 @@ type RateLedger struct {
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3486,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3499,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -3470,7 +3564,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3576,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3589,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -3538,7 +3632,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3644,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3657,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -3593,7 +3687,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3699,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3712,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -3677,7 +3771,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3783,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3796,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4161,7 +4255,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4267,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4280,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4241,7 +4335,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4253,7 +4347,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4266,7 +4360,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4346,7 +4440,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4452,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4465,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4479,7 +4573,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4585,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4598,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -4587,7 +4681,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4693,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +4706,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -4666,7 +4760,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4678,7 +4772,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4691,7 +4785,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -4712,7 +4806,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4818,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4831,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -4775,7 +4869,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4787,7 +4881,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4800,7 +4894,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -4922,7 +5016,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4934,7 +5028,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4947,7 +5041,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5345,7 +5439,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5357,7 +5451,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5370,7 +5464,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5425,7 +5519,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5531,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5544,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -5542,7 +5636,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5648,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5661,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -5695,7 +5789,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5801,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5814,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -5808,7 +5902,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +5914,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +5927,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -5930,7 +6024,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5942,7 +6036,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5955,7 +6049,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6003,7 +6097,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6015,7 +6109,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6028,7 +6122,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6162,7 +6256,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6174,7 +6268,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6187,7 +6281,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6235,7 +6329,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6341,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6354,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6280,7 +6374,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6386,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6399,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6562,12 +6656,21 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x87\x01\n" +
 	"\fLimitReserve\x128\n" +
 	"\aledgers\x18\x01 \x03(\v2\x1e.volley.journal.v1.LimitLedgerR\aledgers\x12=\n" +
-	"\atallies\x18\x02 \x03(\v2\x1d.volley.journal.v1.LimitTallyB\x04\x80\xd3\x18\aR\atallies\"a\n" +
+	"\atallies\x18\x02 \x03(\v2\x1d.volley.journal.v1.LimitTallyB\x04\x80\xd3\x18\aR\atallies\"\xa0\x01\n" +
 	"\n" +
 	"LimitTally\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x10\n" +
 	"\x03day\x18\x02 \x01(\x03R\x03day\x12+\n" +
-	"\x05usage\x18\x03 \x03(\v2\x15.volley.v1.LimitUsageR\x05usage\"\xfe\x01\n" +
+	"\x05usage\x18\x03 \x03(\v2\x15.volley.v1.LimitUsageR\x05usage\x12=\n" +
+	"\x06totals\x18\x8b\x03 \x01(\v2\x1e.volley.journal.v1.LimitTotalsB\x04\x80\xd3\x18\bR\x06totals\"\xd9\x01\n" +
+	"\vLimitTotals\x12\x18\n" +
+	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x1d\n" +
+	"\n" +
+	"would_wait\x18\x02 \x01(\x04R\twouldWait\x12\x12\n" +
+	"\x04late\x18\x03 \x01(\x04R\x04late\x12\x1a\n" +
+	"\brefusals\x18\x04 \x01(\x04R\brefusals\x12\"\n" +
+	"\rrefused_at_ms\x18\x05 \x01(\x03R\vrefusedAtMs\x12=\n" +
+	"\flast_refusal\x18\x06 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\"\xfe\x01\n" +
 	"\vLimitLedger\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\tR\x05clock\x12\x14\n" +
@@ -6868,7 +6971,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
@@ -6903,88 +7006,90 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*LimitDelete)(nil),           // 30: volley.journal.v1.LimitDelete
 	(*LimitReserve)(nil),          // 31: volley.journal.v1.LimitReserve
 	(*LimitTally)(nil),            // 32: volley.journal.v1.LimitTally
-	(*LimitLedger)(nil),           // 33: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),            // 34: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 35: volley.journal.v1.LeaseUses
-	(*TakeBack)(nil),              // 36: volley.journal.v1.TakeBack
-	(*Purge)(nil),                 // 37: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 38: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 39: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 40: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 41: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 42: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 43: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 44: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 45: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 46: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 47: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 48: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 49: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 50: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 51: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 52: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 53: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 54: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 55: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 56: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 57: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 58: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 59: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 60: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 61: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 62: volley.v1.Image
-	(*v1.Share)(nil),              // 63: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 64: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 65: volley.v1.Quota
-	(*v1.Subject)(nil),            // 66: volley.v1.Subject
-	(*KeepRoom)(nil),              // 67: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 68: volley.v1.Definition
-	(*v1.Pool)(nil),               // 69: volley.v1.Pool
-	(*v1.Launch)(nil),             // 70: volley.v1.Launch
-	(*LaunchChange)(nil),          // 71: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 72: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 73: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 74: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 75: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 76: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 77: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 78: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 79: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 80: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 81: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 82: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 83: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 84: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 85: volley.v1.Hello
-	(*v1.Report)(nil),             // 86: volley.v1.Report
-	(*v1.Machine)(nil),            // 87: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 88: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 89: volley.v1.Queue
-	(*v1.Limit)(nil),              // 90: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 91: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),           // 92: volley.v1.LeaseUse
-	(*Outbox)(nil),                // 93: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 94: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 95: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 96: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 97: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 98: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 99: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 100: volley.journal.v1.SnapshotTaskMetrics
+	(*LimitTotals)(nil),           // 33: volley.journal.v1.LimitTotals
+	(*LimitLedger)(nil),           // 34: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),            // 35: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 36: volley.journal.v1.LeaseUses
+	(*TakeBack)(nil),              // 37: volley.journal.v1.TakeBack
+	(*Purge)(nil),                 // 38: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 39: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 40: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 41: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 42: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 43: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 44: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 45: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 46: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 47: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 48: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 49: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 50: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 51: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 52: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 53: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 54: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 55: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 56: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 57: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 58: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 59: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 60: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 61: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 62: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 63: volley.v1.Image
+	(*v1.Share)(nil),              // 64: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 65: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 66: volley.v1.Quota
+	(*v1.Subject)(nil),            // 67: volley.v1.Subject
+	(*KeepRoom)(nil),              // 68: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 69: volley.v1.Definition
+	(*v1.Pool)(nil),               // 70: volley.v1.Pool
+	(*v1.Launch)(nil),             // 71: volley.v1.Launch
+	(*LaunchChange)(nil),          // 72: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 73: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 74: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 75: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 76: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 77: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 78: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 79: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 80: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 81: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 82: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 83: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 84: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 85: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 86: volley.v1.Hello
+	(*v1.Report)(nil),             // 87: volley.v1.Report
+	(*v1.Machine)(nil),            // 88: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 89: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 90: volley.v1.Queue
+	(*v1.Limit)(nil),              // 91: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 92: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 93: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 94: volley.v1.LeaseUse
+	(*Outbox)(nil),                // 95: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 96: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 97: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 98: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 99: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 100: volley.v1.Device
+	(*SnapshotGrowth)(nil),        // 101: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 102: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	58,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	59,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	10,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	11,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	12,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	13,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	20,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	36,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	37,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	37,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	38,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
 	14,  // 12: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	4,   // 13: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
 	16,  // 14: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
@@ -6996,110 +7101,112 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	23,  // 20: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	25,  // 21: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	26,  // 22: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	59,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	60,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	60,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	61,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	27,  // 25: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	28,  // 26: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	29,  // 27: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
 	30,  // 28: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
 	31,  // 29: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	35,  // 30: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	36,  // 30: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
 	15,  // 31: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	3,   // 32: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	2,   // 33: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	61,  // 34: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	62,  // 35: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	57,  // 36: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	63,  // 37: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	64,  // 38: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	65,  // 39: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	66,  // 40: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	67,  // 41: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	68,  // 42: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	69,  // 43: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	70,  // 44: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	71,  // 45: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	72,  // 46: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	73,  // 47: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	74,  // 48: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	75,  // 49: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	76,  // 50: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	77,  // 51: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	78,  // 52: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	78,  // 53: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	79,  // 54: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	80,  // 55: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	62,  // 34: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	63,  // 35: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	58,  // 36: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	64,  // 37: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	65,  // 38: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	66,  // 39: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	67,  // 40: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	68,  // 41: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	69,  // 42: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	70,  // 43: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	71,  // 44: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	72,  // 45: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	73,  // 46: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	74,  // 47: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	75,  // 48: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	76,  // 49: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	77,  // 50: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	78,  // 51: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	79,  // 52: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	79,  // 53: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	80,  // 54: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	81,  // 55: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	6,   // 56: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	7,   // 57: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	81,  // 58: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	82,  // 59: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	74,  // 60: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	83,  // 61: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	84,  // 62: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	81,  // 63: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	85,  // 64: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	86,  // 65: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	87,  // 66: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	88,  // 67: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	82,  // 58: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	83,  // 59: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	75,  // 60: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	84,  // 61: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	85,  // 62: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	82,  // 63: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	86,  // 64: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	87,  // 65: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	88,  // 66: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	89,  // 67: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
 	24,  // 68: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	89,  // 69: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	90,  // 70: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33,  // 71: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	90,  // 69: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	91,  // 70: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	34,  // 71: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
 	32,  // 72: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	91,  // 73: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 74: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	92,  // 75: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40,  // 76: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41,  // 77: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47,  // 78: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	52,  // 79: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	54,  // 80: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	56,  // 81: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44,  // 82: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45,  // 83: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42,  // 84: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	93,  // 85: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	94,  // 86: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	62,  // 87: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	63,  // 88: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	64,  // 89: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	65,  // 90: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39,  // 91: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	95,  // 92: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	68,  // 93: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	69,  // 94: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	96,  // 95: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	73,  // 96: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	75,  // 97: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	76,  // 98: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	77,  // 99: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	78,  // 100: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	97,  // 101: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	85,  // 102: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46,  // 103: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43,  // 104: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	98,  // 105: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	89,  // 106: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	90,  // 107: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33,  // 108: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 109: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	80,  // 110: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 111: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	50,  // 112: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	81,  // 113: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	51,  // 114: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49,  // 115: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	48,  // 116: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	99,  // 117: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	53,  // 118: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	100, // 119: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	55,  // 120: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	55,  // 121: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	122, // [122:122] is the sub-list for method output_type
-	122, // [122:122] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	92,  // 73: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	33,  // 74: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	93,  // 75: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	35,  // 76: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	94,  // 77: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	41,  // 78: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	42,  // 79: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	48,  // 80: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	53,  // 81: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	55,  // 82: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	57,  // 83: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	45,  // 84: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	46,  // 85: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	43,  // 86: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	95,  // 87: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	96,  // 88: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	63,  // 89: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	64,  // 90: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	65,  // 91: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	66,  // 92: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	40,  // 93: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	97,  // 94: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	69,  // 95: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	70,  // 96: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	98,  // 97: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	74,  // 98: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	76,  // 99: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	77,  // 100: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	78,  // 101: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	79,  // 102: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	99,  // 103: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	86,  // 104: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	47,  // 105: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	44,  // 106: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	100, // 107: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	90,  // 108: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	91,  // 109: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	34,  // 110: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 111: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	81,  // 112: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 113: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	51,  // 114: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	82,  // 115: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	52,  // 116: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	50,  // 117: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	49,  // 118: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	101, // 119: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	54,  // 120: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	102, // 121: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	56,  // 122: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	56,  // 123: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	124, // [124:124] is the sub-list for method output_type
+	124, // [124:124] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7179,7 +7286,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[38].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[39].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7209,14 +7316,14 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

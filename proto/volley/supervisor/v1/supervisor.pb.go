@@ -47,9 +47,11 @@ type Welcome struct {
 	// Whether it enforces Spawn.hidden_devices. Unset: an older supervisor, which does not say.
 	HidesDevices *bool `protobuf:"varint,7,opt,name=hides_devices,json=hidesDevices" json:"hides_devices,omitempty"`
 	// Whether it can start processes in images. Unset: an older supervisor, which cannot.
-	Images        *v1.ImageSupport `protobuf:"bytes,8,opt,name=images" json:"images,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Images *v1.ImageSupport `protobuf:"bytes,8,opt,name=images" json:"images,omitempty"`
+	// Whether it accepts PauseTimeout.
+	PausesTimeouts bool `protobuf:"varint,395,opt,name=pauses_timeouts,json=pausesTimeouts" json:"pauses_timeouts,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -136,6 +138,13 @@ func (x *Welcome) GetImages() *v1.ImageSupport {
 		return x.Images
 	}
 	return nil
+}
+
+func (x *Welcome) GetPausesTimeouts() bool {
+	if x != nil {
+		return x.PausesTimeouts
+	}
+	return false
 }
 
 // Task is a process that runs, or whose exit is not acknowledged. It is also an entry of the
@@ -856,6 +865,67 @@ func (x *Stop) GetReason() string {
 	return ""
 }
 
+// PauseTimeout stops or restarts the clock of Spawn.timeout_ns. A pause ends when its agent detaches.
+type PauseTimeout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Slot          uint32                 `protobuf:"varint,1,opt,name=slot" json:"slot,omitempty"`
+	Seq           uint64                 `protobuf:"varint,2,opt,name=seq" json:"seq,omitempty"`
+	Paused        bool                   `protobuf:"varint,3,opt,name=paused" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseTimeout) Reset() {
+	*x = PauseTimeout{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseTimeout) ProtoMessage() {}
+
+func (x *PauseTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseTimeout.ProtoReflect.Descriptor instead.
+func (*PauseTimeout) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PauseTimeout) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *PauseTimeout) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *PauseTimeout) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 // SaveResult sets Task.result.
 type SaveResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -868,7 +938,7 @@ type SaveResult struct {
 
 func (x *SaveResult) Reset() {
 	*x = SaveResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +950,7 @@ func (x *SaveResult) String() string {
 func (*SaveResult) ProtoMessage() {}
 
 func (x *SaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +963,7 @@ func (x *SaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResult.ProtoReflect.Descriptor instead.
 func (*SaveResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SaveResult) GetSlot() uint32 {
@@ -928,7 +998,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1010,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1023,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Ack) GetSlots() []uint32 {
@@ -983,7 +1053,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1065,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1078,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenewLease) GetAt() int64 {
@@ -1036,7 +1106,7 @@ type RenewPermits struct {
 
 func (x *RenewPermits) Reset() {
 	*x = RenewPermits{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1118,7 @@ func (x *RenewPermits) String() string {
 func (*RenewPermits) ProtoMessage() {}
 
 func (x *RenewPermits) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1131,7 @@ func (x *RenewPermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewPermits.ProtoReflect.Descriptor instead.
 func (*RenewPermits) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewPermits) GetAt() int64 {
@@ -1080,7 +1150,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1162,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1175,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
 }
 
 // RunBeside asks for a program beside a running process. It is the first message of a connection
@@ -1128,7 +1198,7 @@ type RunBeside struct {
 
 func (x *RunBeside) Reset() {
 	*x = RunBeside{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1210,7 @@ func (x *RunBeside) String() string {
 func (*RunBeside) ProtoMessage() {}
 
 func (x *RunBeside) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1223,7 @@ func (x *RunBeside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBeside.ProtoReflect.Descriptor instead.
 func (*RunBeside) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunBeside) GetGeneration() uint64 {
@@ -1208,7 +1278,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1290,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1303,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Signal) GetNumber() uint32 {
@@ -1288,7 +1358,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1370,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1383,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TaskRecord) GetJob() uint64 {
@@ -1513,7 +1583,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1595,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1608,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TaskResult) GetReason() string {
@@ -1643,7 +1713,7 @@ var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
 
 const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\n" +
-	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\x9a\x02\n" +
+	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\xc4\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1e\n" +
 	"\n" +
@@ -1654,7 +1724,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\aprogram\x18\x05 \x01(\tR\aprogram\x120\n" +
 	"\x05tasks\x18\x06 \x03(\v2\x1a.volley.supervisor.v1.TaskR\x05tasks\x12*\n" +
 	"\rhides_devices\x18\a \x01(\bB\x05\xaa\x01\x02\b\x01R\fhidesDevices\x12/\n" +
-	"\x06images\x18\b \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"\x8b\x02\n" +
+	"\x06images\x18\b \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12(\n" +
+	"\x0fpauses_timeouts\x18\x8b\x03 \x01(\bR\x0epausesTimeouts\"\x8b\x02\n" +
 	"\x04Task\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x128\n" +
@@ -1729,7 +1800,11 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"l\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"L\n" +
+	"\fPauseTimeout\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"l\n" +
 	"\n" +
 	"SaveResult\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
@@ -1821,7 +1896,7 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 	return file_volley_supervisor_v1_supervisor_proto_rawDescData
 }
 
-var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Welcome)(nil),         // 0: volley.supervisor.v1.Welcome
 	(*Task)(nil),            // 1: volley.supervisor.v1.Task
@@ -1830,31 +1905,32 @@ var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Started)(nil),         // 4: volley.supervisor.v1.Started
 	(*Exit)(nil),            // 5: volley.supervisor.v1.Exit
 	(*Stop)(nil),            // 6: volley.supervisor.v1.Stop
-	(*SaveResult)(nil),      // 7: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),             // 8: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),      // 9: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil),    // 10: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),        // 11: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),       // 12: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),          // 13: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),      // 14: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),      // 15: volley.supervisor.v1.TaskResult
-	(*v1.ImageSupport)(nil), // 16: volley.v1.ImageSupport
-	(*v1.Mount)(nil),        // 17: volley.v1.Mount
-	(v1.Outcome)(0),         // 18: volley.v1.Outcome
+	(*PauseTimeout)(nil),    // 7: volley.supervisor.v1.PauseTimeout
+	(*SaveResult)(nil),      // 8: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),             // 9: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),      // 10: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),    // 11: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),        // 12: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),       // 13: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),          // 14: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),      // 15: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),      // 16: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil), // 17: volley.v1.ImageSupport
+	(*v1.Mount)(nil),        // 18: volley.v1.Mount
+	(v1.Outcome)(0),         // 19: volley.v1.Outcome
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
-	16, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
-	14, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
-	15, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
+	17, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
+	15, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
+	16, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
 	5,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
-	14, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
+	15, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
 	3,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
-	17, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
-	18, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	15, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	18, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	18, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
+	19, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
+	16, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	19, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
 	11, // [11:11] is the sub-list for method output_type
 	11, // [11:11] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -1873,7 +1949,7 @@ func file_volley_supervisor_v1_supervisor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_supervisor_v1_supervisor_proto_rawDesc), len(file_volley_supervisor_v1_supervisor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
