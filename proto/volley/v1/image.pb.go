@@ -101,7 +101,11 @@ type Container struct {
 	ReadOnly bool `protobuf:"varint,6,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// The absolute directory in the image in which the process starts. Empty: the
 	// task's working directory, as without an image.
-	Directory     string `protobuf:"bytes,7,opt,name=directory,proto3" json:"directory,omitempty"`
+	Directory string `protobuf:"bytes,7,opt,name=directory,proto3" json:"directory,omitempty"`
+	// Absolute paths of the submitter that the job names, at most 64. Tasks can
+	// read them in place, as far as they could without an image, unless the image
+	// has files there. They are no part of the identity of points.
+	ShownPaths    []string `protobuf:"bytes,390,rep,name=shown_paths,json=shownPaths,proto3" json:"shown_paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +187,13 @@ func (x *Container) GetDirectory() string {
 		return x.Directory
 	}
 	return ""
+}
+
+func (x *Container) GetShownPaths() []string {
+	if x != nil {
+		return x.ShownPaths
+	}
+	return nil
 }
 
 // Mount shows a path of the node, or an empty directory, in an image.
@@ -971,7 +982,7 @@ var File_volley_v1_image_proto protoreflect.FileDescriptor
 
 const file_volley_v1_image_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/image.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xa6\x02\n" +
+	"\x15volley/v1/image.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xce\x02\n" +
 	"\tContainer\x12,\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aR\x05image\x12$\n" +
 	"\n" +
@@ -981,7 +992,9 @@ const file_volley_v1_image_proto_rawDesc = "" +
 	"\x06mounts\x18\x04 \x03(\v2\x10.volley.v1.MountB\x04\x80\xd3\x18\aR\x06mounts\x124\n" +
 	"\x13shared_memory_bytes\x18\x05 \x01(\x03B\x04\x80\xd3\x18\aR\x11sharedMemoryBytes\x12!\n" +
 	"\tread_only\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\breadOnly\x12\"\n" +
-	"\tdirectory\x18\a \x01(\tB\x04\x80\xd3\x18\aR\tdirectory\"\x8b\x01\n" +
+	"\tdirectory\x18\a \x01(\tB\x04\x80\xd3\x18\aR\tdirectory\x12&\n" +
+	"\vshown_paths\x18\x86\x03 \x03(\tB\x04\x80\xd3\x18\bR\n" +
+	"shownPaths\"\x8b\x01\n" +
 	"\x05Mount\x12\x1c\n" +
 	"\x06source\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x06source\x12\x1c\n" +
 	"\x06target\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x06target\x12!\n" +
