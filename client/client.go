@@ -1045,6 +1045,17 @@ func (c *Client) Results(ctx context.Context, req *volleyv1.ListResultsRequest) 
 	}
 }
 
+// FollowResults yields batches of what has succeeded, in no order, until all tasks have ended. After an outage of
+// the coordinator it begins again, so rows may repeat. An error is the last element.
+func (c *Client) FollowResults(ctx context.Context, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.ListResultsResponse, error] {
+	req = proto.CloneOf(req)
+	req.Follow = true
+	open := func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ListResultsResponse], error) {
+		return c.jobs.ListResults(ctx, req)
+	}
+	return resumableStream(ctx, c, "follow results of job "+req.JobId, open, func(*volleyv1.ListResultsResponse) bool { return true })
+}
+
 // Histories yields the metrics of a job's tasks step by step, by index. It goes on after an outage of the
 // coordinator. An error is the last element.
 func (c *Client) Histories(ctx context.Context, req *volleyv1.ListHistoriesRequest) iter.Seq2[*volleyv1.ListHistoriesResponse, error] {

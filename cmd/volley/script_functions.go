@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
-	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -26,7 +24,7 @@ import (
 const (
 	// exitCannotLoad is EX_CONFIG, with which a task says that it cannot load its Python function.
 	exitCannotLoad = 78
-	// failurePause is the least time between two looks at the failures of a job, and between two tries to follow its rows.
+	// failurePause is the least time between two looks at the failures of a job.
 	failurePause = 250 * time.Millisecond
 	// maxLoadErrorBytes keeps a task's line within what the reason of a job may have.
 	maxLoadErrorBytes = 800
@@ -91,29 +89,15 @@ type functionJob struct {
 	hasSentRows, hasSentFailures bool
 }
 
-// followRows sends rows as they become durable, and begins again when a cluster has changed its leader.
+// followRows sends rows as they become durable. After an error, sendAllRecords makes up for the rest.
 func (j *functionJob) followRows(ctx context.Context) {
-	for {
-		j.hasSentRows = errors.Is(j.streamRows(ctx), io.EOF)
-		if j.hasSentRows || clock.Sleep(ctx, failurePause) != nil {
+	for batch, err := range j.session.FollowResults(ctx, &volleyv1.ListResultsRequest{JobId: j.id, Records: true, OnlyOutputs: true}) {
+		if err != nil {
 			return
 		}
-		if d, err := j.session.Job(ctx, client.Ref{ID: j.id}); err != nil || client.Terminal(d.GetJob().GetState()) {
-			return
-		}
-	}
-}
-
-// streamRows cannot use the client's Results, which expects rows in order.
-func (j *functionJob) streamRows(ctx context.Context) error {
-	request := &volleyv1.ListResultsRequest{JobId: j.id, Records: true, Follow: true}
-	stream, err := volleyv1.NewJobServiceClient(j.session.Aws().Conn()).ListResults(ctx, request)
-	for err == nil {
-		var batch *volleyv1.ListResultsResponse
-		batch, err = stream.Recv()
 		j.sendRows(batch.GetRows()...)
 	}
-	return err
+	j.hasSentRows = true
 }
 
 func (j *functionJob) sendRows(records ...*volleyv1.Child) {

@@ -106,8 +106,10 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	switch {
 	case !req.GetRecords() && req.GetOnlyRecordErrors():
 		return request.Invalid("only_record_errors needs records")
-	case req.GetFollow() && !proto.Equal(req, &volleyv1.ListResultsRequest{JobId: req.GetJobId(), Records: req.GetRecords(), Follow: true}):
-		return request.Invalid("follow goes only with job_id and records")
+	case req.GetOnlyOutputs() && (!req.GetFollow() || !req.GetRecords()):
+		return request.Invalid("only_outputs needs follow and records")
+	case req.GetFollow() && !proto.Equal(req, &volleyv1.ListResultsRequest{JobId: req.GetJobId(), Records: req.GetRecords(), OnlyOutputs: req.GetOnlyOutputs(), Follow: true}):
+		return request.Invalid("follow goes only with job_id, records and only_outputs")
 	case req.GetFollow() && sharding.TasksAreRanks(r.points.Spec):
 		return request.Invalid("follow is not for multi-node jobs, whose ranks end together")
 	case req.GetFirstIndex() > 0 && req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC:
@@ -122,7 +124,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return request.ToStatus(jobresults.ListRecords(l.outputs, r.job, r.points, req, stream))
 	}
 	if req.GetFollow() {
-		return request.ToStatus(jobresults.Follow(l.outputs, r.job, r.points, req.GetRecords(), stream))
+		return request.ToStatus(jobresults.Follow(l.outputs, r.job, r.points, req, stream))
 	}
 	left := req.GetLimit()
 	if left == 0 {

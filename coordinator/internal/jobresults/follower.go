@@ -31,6 +31,7 @@ type follower struct {
 	outputs *OutputStore
 	job     uint64
 	points  *points.Points
+	req     *volleyv1.ListResultsRequest
 	stream  grpc.ServerStreamingServer[volleyv1.ListResultsResponse]
 
 	sent sharding.Set // tasks or records
@@ -42,10 +43,10 @@ type follower struct {
 }
 
 // Follow answers a ListResults with `follow`. For records, p must have the data set open.
-func Follow(outputs *OutputStore, job uint64, p *points.Points, records bool, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
-	f := &follower{outputs: outputs, job: job, points: p, stream: stream, early: map[uint64][]byte{}}
+func Follow(outputs *OutputStore, job uint64, p *points.Points, req *volleyv1.ListResultsRequest, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
+	f := &follower{outputs: outputs, job: job, points: p, req: req, stream: stream, early: map[uint64][]byte{}}
 	sendNew := f.sendNewTasks
-	if records {
+	if req.GetRecords() {
 		sendNew = f.sendNewRecords
 	}
 	ctx := stream.Context()
@@ -112,7 +113,7 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 	layout := f.points.Set.Layout()
 	l := &recordLister{engine: f.outputs.engine, outputs: f.outputs, job: f.job, points: f.points, entries: rows.NewSorter(rows.SorterMemory)}
 	defer l.entries.Close()
-	l.req = &volleyv1.ListResultsRequest{Follow: true}
+	l.req = f.req
 	l.findPositions()
 	if l.states, err = ReadRecordStates(ctx, l.engine, progress, layout, false); err != nil {
 		return err
@@ -133,8 +134,10 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 	}
 	f.sent.Union(&sent)
 	return l.eachBatch(ctx, fresh, func(batch []*volleyv1.Child) error {
-		if err := l.addFields(batch); err != nil {
-			return err
+		if !f.req.GetOnlyOutputs() {
+			if err := l.addFields(batch); err != nil {
+				return err
+			}
 		}
 		return SendRows(f.stream, batch, 0)
 	})

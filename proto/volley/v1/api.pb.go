@@ -3270,8 +3270,11 @@ type ListResultsRequest struct {
 	// those of a shard that failed as a whole or was cancelled.
 	OnlyRecordErrors bool `protobuf:"varint,6,opt,name=only_record_errors,json=onlyRecordErrors,proto3" json:"only_record_errors,omitempty"`
 	// Lists what has succeeded, each once and in no order, and goes on until all
-	// tasks have ended. Only with `job_id` and `records`.
+	// tasks have ended. Only with `job_id`, `records` and `only_outputs`.
 	Follow bool `protobuf:"varint,120,opt,name=follow,proto3" json:"follow,omitempty"`
+	// With `follow` and `records`, for a caller that has the records: they are not
+	// read, so rows lack params, metric and the destinations of files.
+	OnlyOutputs bool `protobuf:"varint,400,opt,name=only_outputs,json=onlyOutputs,proto3" json:"only_outputs,omitempty"`
 	// Tasks or records before this one are left out. Not with RESULT_ORDER_METRIC.
 	FirstIndex    uint64 `protobuf:"varint,360,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3353,6 +3356,13 @@ func (x *ListResultsRequest) GetOnlyRecordErrors() bool {
 func (x *ListResultsRequest) GetFollow() bool {
 	if x != nil {
 		return x.Follow
+	}
+	return false
+}
+
+func (x *ListResultsRequest) GetOnlyOutputs() bool {
+	if x != nil {
+		return x.OnlyOutputs
 	}
 	return false
 }
@@ -6435,7 +6445,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\x9e\x02\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xc2\x02\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
@@ -6443,7 +6453,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
 	"\arecords\x18\x05 \x01(\bR\arecords\x12,\n" +
 	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\x12\x16\n" +
-	"\x06follow\x18x \x01(\bR\x06follow\x12 \n" +
+	"\x06follow\x18x \x01(\bR\x06follow\x12\"\n" +
+	"\fonly_outputs\x18\x90\x03 \x01(\bR\vonlyOutputs\x12 \n" +
 	"\vfirst_index\x18\xe8\x02 \x01(\x04R\n" +
 	"firstIndex\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
