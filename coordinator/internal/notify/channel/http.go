@@ -9,12 +9,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/volley-batch/volley/internal/text/retryafter"
 )
 
 const (
@@ -71,23 +72,7 @@ func sendRequest(req *http.Request, detailOf func(body string) string) error {
 		// Not 400, with which many receivers answer a wrong signature.
 		Permanent:  code == http.StatusGone || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
 		Gone:       code == http.StatusGone,
-		RetryAfter: parseRetryAfter(resp.Header, time.Now()),
+		RetryAfter: retryafter.Parse(resp.Header, time.Now(), maxRetryAfter),
 		reason:     appendDetail(fmt.Sprintf("%s answered %d %s", req.URL.Host, code, http.StatusText(code)), detail),
 	}
-}
-
-// parseRetryAfter reads seconds or a date. A date counts from the server's own time, since clocks differ.
-func parseRetryAfter(h http.Header, now time.Time) time.Duration {
-	value := h.Get("Retry-After")
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second))
-	}
-	until, err := http.ParseTime(value)
-	if err != nil {
-		return 0
-	}
-	if serverNow, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = serverNow
-	}
-	return min(max(until.Sub(now), 0), maxRetryAfter)
 }

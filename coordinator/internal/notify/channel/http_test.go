@@ -21,6 +21,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/volley-batch/volley/internal/text/retryafter"
 )
 
 type receivedPost struct {
@@ -115,9 +117,9 @@ func TestRetryAfter(t *testing.T) {
 		"30": 30 * time.Second, "0.5": time.Second / 2, "99999999999999999999": time.Hour, later: 2 * time.Minute,
 		"": 0, "-1": 0, "NaN": 0, "soon": 0, "Tue, 01 Dec 2026 08:00:00 GMT": 0,
 	} {
-		wantEqual(t, parseRetryAfter(http.Header{"Retry-After": {value}}, now), want)
+		wantEqual(t, retryafter.Parse(http.Header{"Retry-After": {value}}, now, maxRetryAfter), want)
 	}
-	wantEqual(t, parseRetryAfter(http.Header{"Retry-After": {later}, "Date": {"Tue, 01 Dec 2026 09:01:00 GMT"}}, now), time.Minute)
+	wantEqual(t, retryafter.Parse(http.Header{"Retry-After": {later}, "Date": {"Tue, 01 Dec 2026 09:01:00 GMT"}}, now, maxRetryAfter), time.Minute)
 }
 
 func TestHangingWebhookEndsWithItsContext(t *testing.T) {
