@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -108,7 +107,7 @@ func (j *functionJob) sendRows(records ...*volleyv1.Child) {
 	}
 	if len(list) > 0 {
 		list[0] = '['
-		j.link.Send("rows", json.RawMessage(append(list, ']')))
+		j.link.SendJSON("rows", append(list, ']'))
 	}
 }
 

@@ -16,14 +16,14 @@ type Link struct {
 	// Requests is closed when the script has ended. That is noticed only once all requests are received.
 	Requests <-chan json.RawMessage
 
-	mu      sync.Mutex
-	encoder *json.Encoder
+	mu     sync.Mutex
+	events io.Writer
 }
 
 // Open reads the first line of r, and calls onEnd after the last.
 func Open(r io.Reader, w io.Writer, onEnd func()) (*Link, error) {
 	requests, decoder := make(chan json.RawMessage), json.NewDecoder(r)
-	l := &Link{Requests: requests, encoder: json.NewEncoder(w)}
+	l := &Link{Requests: requests, events: w}
 	if err := decoder.Decode(&l.Input); err != nil {
 		return nil, fmt.Errorf("read the first line from the Python package: %w", err)
 	}
@@ -45,7 +45,14 @@ func Open(r io.Reader, w io.Writer, onEnd func()) (*Link, error) {
 func (l *Link) Send(name string, value any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.encoder.Encode(map[string]any{name: value})
+	_ = json.NewEncoder(l.events).Encode(map[string]any{name: value})
+}
+
+// SendJSON is Send for a value that is known to be valid JSON on one line.
+func (l *Link) SendJSON(name string, value []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	fmt.Fprintf(l.events, "{%q:%s}\n", name, value)
 }
 
 // Writer returns a writer that sends text as events of this name.

@@ -21,8 +21,10 @@ import (
 )
 
 // The pause between two rounds of a follower grows with the job, since a round reads the states of all started tasks.
+// It is short while results flow and rounds are cheap, so that little is left to send when the job ends.
 const (
-	followPause         = 100 * time.Millisecond
+	minFollowPause      = 15 * time.Millisecond
+	maxFollowPause      = 100 * time.Millisecond
 	followPausePerBlock = 500 * time.Microsecond
 )
 
@@ -51,6 +53,7 @@ func Follow(outputs *OutputStore, job uint64, p *points.Points, req *volleyv1.Li
 	}
 	ctx := stream.Context()
 	var before, counts [2]uint64
+	var pause time.Duration
 	for first := true; ; first = false {
 		progress, ended := &Progress{ID: job, Spec: p.Spec}, false
 		err := request.ViewJobByNumber(ctx, outputs.engine, job, func(_ *state.State, j *state.Job) {
@@ -59,15 +62,18 @@ func Follow(outputs *OutputStore, job uint64, p *points.Points, req *volleyv1.Li
 			before, counts = counts, [2]uint64{j.Counts().GetSucceeded(), j.RecordCounts().GetDone()}
 		})
 		if err == nil && (first || ended || counts != before) {
+			began := time.Now()
 			err = sendNew(ctx, progress, ended)
+			pause = time.Since(began)
 		}
+		pause = min(pause+minFollowPause, maxFollowPause)
 		if err != nil || ended {
 			return err
 		}
 		if err := stream.Send(&volleyv1.ListResultsResponse{CaughtUp: true}); err != nil {
 			return err
 		}
-		if err := clock.Sleep(ctx, followPause+time.Duration(len(progress.Blocks))*followPausePerBlock); err != nil {
+		if err := clock.Sleep(ctx, pause+time.Duration(len(progress.Blocks))*followPausePerBlock); err != nil {
 			return err
 		}
 	}
