@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,6 +20,8 @@ const (
 	maxCellsChecked = 4096
 	maxBytesChecked = 4 << 20
 	maxFileColumns  = 3 // warnings
+	// In the first maxBareRecords, a cell without a dot or slash is tried too. Few name a file, and each costs a system call.
+	maxBareRecords = 256
 )
 
 // warnOfNamedFiles warns of the columns of a map's table that name files which are not inputs. A record is
@@ -44,7 +47,7 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 				value = list[0]
 			}
 			word, _ := value.(string)
-			if warned[column] || len(warned) == maxFileColumns || !mayBePath(word) {
+			if warned[column] || len(warned) == maxFileColumns || !mayBePath(word) || i >= maxBareRecords && !strings.ContainsAny(word, "./") {
 				continue
 			}
 			file := filepath.Clean(word)
