@@ -607,6 +607,9 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
+	if r.script != nil {
+		r.script.sendFinished(&report)
+	}
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,6 +35,19 @@ type scriptLink struct {
 	*script.Link
 	// onFollow, unless nil, is called for each connection over which a job is followed, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
+}
+
+// sendFinished tells that all rows are sent and all outputs restored. A script shows no summary, so it is first told
+// of files that nothing keeps.
+func (l *scriptLink) sendFinished(r *progress.Report) {
+	where := "in " + render.Clean(r.Files)
+	if r.LosesFiles {
+		where = "that are lost when their machines end"
+	}
+	if r.LosesFiles || r.Files != "" && r.Outputs == "" {
+		l.Send("stderr", r.Job.GetName()+" wrote files "+where+`. Name them in outputs to keep them, or set workdir to "." to write here`+"\n")
+	}
+	l.Send("finished", true)
 }
 
 // executeForScript is execute with JSON lines in place of the standard streams.

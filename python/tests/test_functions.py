@@ -342,6 +342,88 @@ def test_ctrl_c_stops_running_calls():
     assert all(future.exception() for future in calls)
 
 
+def test_written_files_are_named_also_when_reused(capsys):
+    def write(n):
+        if n:
+            Path(f"{n}.txt").write_text("kept")
+
+    list(volley.map(write, [0]))
+    volley.sweep(write, {"n": [0]}, name="points").wait()
+    assert "wrote" not in capsys.readouterr().err
+    for _ in range(2):
+        list(volley.map(write, [0, 1]))
+        assert Path(re.search(r"such as (\S+)", capsys.readouterr().err)[1]).read_text() == "kept"
+    volley.sweep(write, {"n": [1]}, name="points").wait()
+    assert list(Path(re.search(r"wrote files in (\S+)\.", capsys.readouterr().err)[1]).rglob("1.txt"))
+    assert os.listdir() == [".volley"]
+
+
+def test_scripts_take_turns_at_staging():
+    run_script("""
+import os
+from volley._sending import _staged
+child = os.fork()
+for _ in range(200):
+    with _staged({"owner": b"%d" % child}):
+        assert open(".volley-function/owner").read() == str(child)
+assert not child or os.wait()[1] == 0
+""")
+    assert os.listdir() == ["script.py"]
+
+
+def test_limits_of_a_map_are_for_each_item():
+    inside = []
+
+    async def count_holders(n):
+        inside.append(n)
+        await asyncio.sleep(0.01)
+        inside.remove(n)
+        return len(inside) + 1
+
+    call("limit", "create", "api", "--concurrency", "1")
+    assert list(volley.map(count_holders, range(3), limits="api")) == [1, 1, 1]
+    with pytest.raises(volley.VolleyError, match="nope"):
+        list(volley.map(abs, [1], limits=["api", {"name": "nope"}]))
+
+
+def test_submit_takes_only_a_pool_that_stays():
+    with pytest.raises(volley.VolleyError, match="volley pool create"):
+        volley.submit({"run": "true"}, on="ssh:127.0.0.1")
+
+
+@pytest.mark.parametrize("needs", [{}, pytest.param({"timeout": 600}, marks=pytest.mark.long)], ids=["warm", "jobs"])
+def test_pruner_stops_a_running_trial(needs, capsys):
+    import optuna
+
+    def train(x):
+        try:
+            volley.report(0, loss=x)
+            while x == 9:
+                time.sleep(0.1)
+            volley.report(1, loss=x / 2)
+        except volley.Stopped:
+            print("given up")
+            raise
+
+    study = optuna.create_study(pruner=optuna.pruners.MedianPruner(n_startup_trials=1))
+    for x in 4, 9, 2:
+        study.enqueue_trial({"x": x})
+    volley.optimize(study, train, {"x": optuna.distributions.IntDistribution(0, 9)}, trials=3, workers=1, **needs)
+    assert [(t.state.name, t.value) for t in study.trials] == [("COMPLETE", 2), ("PRUNED", 9), ("COMPLETE", 1)]
+    assert "given up" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("train", "message"),
+    [(lambda: 1, "needs volley.report"), (lambda: volley.report(a=1, b=2) or 1, "one of"), (lambda: volley.report(a=2) or 1, "another")],
+)
+def test_idle_pruner_is_explained(train, message):
+    import optuna
+
+    with pytest.warns(UserWarning, match=message):
+        volley.optimize(optuna.create_study(pruner=optuna.pruners.HyperbandPruner()), train, {}, trials=1, workers=1)
+
+
 def test_optimize_takes_reports_and_failures():
     import optuna
 

@@ -76,6 +76,7 @@ class Executor(concurrent.futures.Executor):
         self._running, self._last_end = 0, 0.0
         self._threads: set[threading.Thread] = set()
         self._jobs: weakref.WeakSet[Job] = weakref.WeakSet()
+        self._job_of_call: weakref.WeakKeyDictionary[Future[Any], Job] = weakref.WeakKeyDictionary()
         self._is_shut_down = False
         self._broken: BaseException | None = None
         _executors.add(self)
@@ -188,6 +189,7 @@ class Executor(concurrent.futures.Executor):
         entry = functools.partial(run_remote_call, initializer=self._initializer_data, call=call.data, output=_OUTCOME_FILE)
         try:
             job = self._track_job(call.shipment.start("run-calls", {"outputs": [_OUTCOME_FILE]}, self._needs, entry, _Printer()))
+            self._job_of_call[call.future] = job
             list(job.watch())
         except Exception as error:  # the other calls would fare no better
             self._abort(error)

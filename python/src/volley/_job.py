@@ -161,9 +161,15 @@ def run(job: JobSource, *, set: Mapping[str, Any] | None = None, fresh: bool = F
     return start(job, set=set, fresh=fresh, on=on).wait(check=check)
 
 
-def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False) -> Job:
-    """Submit a job and return at once. It goes on when the script ends."""
-    args, text = _to_arguments(job, set)
+def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False, on: str | None = None) -> Job:
+    """Submit a job and return at once. It goes on when the script ends. `on` is the name of a pool."""
+    try:
+        if on:
+            call("pool", "show", "--", on)
+    except VolleyError as error:
+        error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`; volley.run also takes machines",)
+        raise
+    args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set)
     submitted = call("submit", *_to_flags(reuse=reuse, key=os.urandom(16).hex(), output="name"), *args, input=text.encode(), quiet=False)
     return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd())
 

@@ -177,9 +177,9 @@ def is_plain(value: Any, texts: list[str], depth: int = 0) -> bool:
     return value is None or kind is bool or (kind is float and math.isfinite(value))
 
 
-def encode_value(column: str, value: object, classes: Classes) -> dict[str, Any]:
-    """Return a record or row that has the value as JSON if that is exact, else as a pickle."""
-    return {column: value} if is_plain(value, []) else {column + "Pickle": base64.b64encode(dumps(value, classes)).decode()}
+def to_pickled_row(column: str, value: object, classes: Classes) -> str:
+    """Return a record or row for a value that is not plain."""
+    return f'{{"{column}Pickle":"{base64.b64encode(dumps(value, classes)).decode()}"}}'
 
 
 def _make_plain_encoder() -> Any:
@@ -190,8 +190,17 @@ def _make_plain_encoder() -> Any:
     return encoder.c_make_encoder(None, None, encoder.encode_basestring_ascii, None, ":", ",", False, False, False)
 
 
-# "".join(encode_plain(value, 0)) is the JSON of a plain value.
-encode_plain = _make_plain_encoder()
+_encode_plain = _make_plain_encoder()
+
+
+def to_plain_json(value: Any, texts: list[str]) -> str | None:
+    """Return the JSON of a value if it `is_plain`. A call of the encoder would double the time for a text or number."""
+    if type(value) is str and value.isascii():
+        texts.append(value)
+        return json.encoder.encode_basestring_ascii(value)
+    if type(value) is int and abs(value) <= _MAX_EXACT_INTEGER:
+        return repr(value)
+    return "".join(_encode_plain(value, 0)) if is_plain(value, texts) else None
 
 
 def decode_value(column: str, row: dict[str, Any], classes: Classes) -> Any:

@@ -199,18 +199,31 @@ _thread_locks: dict[int, threading.Lock] = {}  # by process: a fork may copy one
 @contextlib.contextmanager
 def _staged(files: dict[str, bytes]) -> Iterator[None]:
     """Put files into the folder, which the scripts of a project use in turn."""
-    folder = Path(_FOLDER).absolute()
+    folder = Path(_FOLDER).resolve()
     if in_task() and not os.path.exists(__file__):  # from runtime.zip
         raise VolleyError('a sent function cannot send functions; if an import does so, guard it with `if __name__ == "__main__"`')
-    folder.mkdir(exist_ok=True)
-    with _thread_locks.setdefault(os.getpid(), threading.Lock()), open(folder / ".gitignore", "ab", buffering=0) as lock:
-        fcntl.lockf(lock, fcntl.LOCK_EX)
-        if lock.tell() == 0:
-            lock.write(b"*\n")
+    with _thread_locks.setdefault(os.getpid(), threading.Lock()), _lock_folder(folder) as lock:
         try:
+            lock.write(b"*\n")
             for name, data in files.items():
                 (folder / name).write_bytes(data)
             yield
         finally:
-            for name in files:
+            for name in (*files, ".gitignore"):
                 (folder / name).unlink(missing_ok=True)
+            lock.close()  # NFS keeps an open file in the folder
+            with contextlib.suppress(OSError):  # the next script has come
+                folder.rmdir()
+
+
+def _lock_folder(folder: Path) -> io.FileIO:
+    """Make the folder and lock its .gitignore. The holder removes both, so whoever has waited begins again."""
+    while True:
+        with contextlib.suppress(FileExistsError):
+            folder.mkdir()
+        with contextlib.suppress(FileNotFoundError), contextlib.ExitStack() as cleanup:
+            lock = cleanup.enter_context(io.FileIO(folder / ".gitignore", "a"))
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            if os.path.samestat(os.fstat(lock.fileno()), os.stat(lock.name)):
+                cleanup.pop_all()
+                return lock

@@ -51,8 +51,11 @@ class Survey:
 
     def find_paths(self, texts: Iterable[str]) -> list[str]:
         """Return the texts that name a file or folder. Few need a system call."""
-        starts = self._path_starts
-        return [text for text in texts if text.partition("/")[0] in starts and _is_path(text)]
+        paths = []
+        for text in texts:  # for each item of a map, where a comprehension would double the time
+            if (text in self._path_starts or ("/" in text and text.partition("/")[0] in self._path_starts)) and _is_path(text):
+                paths.append(text)
+        return paths
 
     def program(self) -> str:
         """Return Python that imports and names all that the values do. It is read, and never run."""

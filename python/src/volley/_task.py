@@ -10,6 +10,7 @@ import socket
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, SupportsFloat, SupportsIndex
 
@@ -20,7 +21,7 @@ _RECONNECT_SECONDS = 30
 
 
 class Stopped(SystemExit):
-    """Raised in the function of a sweep with `stop` when its task is told to end."""
+    """Raised in the function of a sweep with `stop` when its task is told to end, and in a trial that is pruned."""
 
 
 def in_task() -> bool:
@@ -73,7 +74,7 @@ class Channel:
 _channels = threading.local()
 
 
-def _send_to_worker(purpose: str, message: object, *, has_reply: bool = False) -> Any:
+def send_to_worker(purpose: str, message: object, *, has_reply: bool = False) -> Any:
     """Send on this thread's connection for a purpose, and again if the worker was replaced."""
     while True:
         channel = getattr(_channels, purpose, None)
@@ -104,16 +105,16 @@ def _to_report(step: SupportsIndex | None, metrics: dict[str, Any]) -> dict[str,
 
 
 # While a trial of `optimize` runs, its reports go here.
-trial_reports: list[dict[str, Any]] | None = None
+send_trial_report: Callable[[dict[str, Any]], None] | None = None
 
 
 def report(step: SupportsIndex | None = None, **metrics: SupportsFloat) -> None:
     """Report metrics of this task, as in report(epoch, loss=0.25), without waiting. Outside a task, print them."""
     message = _to_report(step, metrics)
-    if trial_reports is not None:
-        trial_reports.append(message)
+    if send_trial_report:
+        send_trial_report(message)
     elif in_task():
-        _send_to_worker("metrics", message)
+        send_to_worker("metrics", message)
     else:
         values = " ".join(f"{name}={value:g}" for name, value in message["metrics"].items())
         print(values if step is None else f"step {step}: {values}", file=sys.stderr)
@@ -133,7 +134,7 @@ def commit(step: SupportsIndex | None = None, **metrics: SupportsFloat) -> int |
     message = {"checkpoint": _to_report(step, metrics)}
     if not in_task():
         return None
-    reply = _send_to_worker("checkpoints", message, has_reply=True)
+    reply = send_to_worker("checkpoints", message, has_reply=True)
     if "error" in reply:
         raise VolleyError(reply["error"])
     return int(reply["checkpoint"])

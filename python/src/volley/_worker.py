@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import inspect
 import json
@@ -17,7 +18,19 @@ from typing import Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
-from ._pickling import CallUnpickler, Classes, Failure, TaskUnpickler, decode_value, dumps, encode_plain, encode_value, format_trace, loads
+from ._left_files import LeftFiles
+from ._pickling import (
+    CallUnpickler,
+    Classes,
+    Failure,
+    TaskUnpickler,
+    decode_value,
+    dumps,
+    format_trace,
+    loads,
+    to_pickled_row,
+    to_plain_json,
+)
 from ._task import Channel, Stopped, to_json
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
@@ -89,7 +102,8 @@ def run_point(function: Any, classes: Classes, *, may_stop: bool, originals: dic
 
 
 def _encode_row(value: object, classes: Classes) -> str:
-    row = "".join(encode_plain(encode_value("value", value, classes), 0))
+    plain = to_plain_json(value, [])
+    row = f'{{"value":{plain}}}' if plain else to_pickled_row("value", value, classes)
     if len(row) > _MAX_ROW_BYTES:
         raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file with workdir='.', and return its path")
     return row
@@ -102,25 +116,39 @@ def _log_failure(error: Exception, classes: Classes) -> str:
     return failure.to_text()
 
 
+def _join_answers(answers: list[str], files: LeftFiles) -> str:
+    """Return a JSON list. A file that was left is named in a row, so that a run which reuses that names it too."""
+    for position, answer in enumerate(answers):
+        if answer.endswith("}]"):  # not a failure
+            answers[position] = _add_left_file(answer[:-1], files) + "]"
+            break
+    return f"[{','.join(answers)}]"
+
+
+def _add_left_file(row: str, files: LeftFiles) -> str:
+    file = files.take_first()
+    return f'{row[:-1]},"leftFile":{to_json(file)}}}' if file else row
+
+
 def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
     """Run the items of a map, one after the other."""
-    channel = Channel()
+    channel, files = Channel(), LeftFiles()
     channel.send(to_json({"next": batch}))
     while "records" in (reply := channel.receive()):
         answers: list[str] = []
         size, due = 0, time.monotonic() + _ANSWER_SECONDS
         for number, record in enumerate(reply["records"], reply["first"]):
             if answers and (size > _MAX_ROW_BYTES or time.monotonic() > due):
-                channel.send(f'{{"done":[{",".join(answers)}]}}')
+                channel.send(f'{{"done":{_join_answers(answers, files)}}}')
                 answers, size, due = [], 0, time.monotonic() + _ANSWER_SECONDS
             try:
                 value = function(record["item"] if "item" in record else decode_value("item", record, classes))
-                answer = f"[{number},{_encode_row(_await_result(value), classes)}]"
+                answer = f"[{number},{_encode_row(_await_result(value) if type(value) is CoroutineType else value, classes)}]"
             except Exception as error:
                 answer = to_json([number, None, _log_failure(error, classes)])
             answers.append(answer)
             size += len(answer)
-        channel.send(f'{{"done":[{",".join(answers)}],"next":{batch}}}')
+        channel.send(f'{{"done":{_join_answers(answers, files)},"next":{batch}}}')
     if "error" in reply:
         raise VolleyError(reply["error"])
 
@@ -131,10 +159,13 @@ def serve_items_concurrently(function: Any, classes: Classes, *, batch: int) -> 
 
     from ._items import items
 
+    files = LeftFiles()
+
     async def serve() -> None:
         async for one in items():
             try:
-                one.done([json.loads(_encode_row(await function(decode_value("item", one[0], classes)), classes))])
+                row = _encode_row(await function(decode_value("item", one[0], classes)), classes)
+                one.done([json.loads(_add_left_file(row, files))])
             except Exception as error:
                 one.fail(_log_failure(error, classes))
 
@@ -142,6 +173,24 @@ def serve_items_concurrently(function: Any, classes: Classes, *, batch: int) -> 
         await asyncio.gather(*(serve() for _ in range(batch)))
 
     asyncio.run(serve_all())
+
+
+def serve_under_limits(function: Any, classes: Classes, *, serve: Any, limits: list[Any]) -> None:
+    """Have `serve` run each item with a permit of each limit."""
+
+    def call_with_permits(item: object) -> object:
+        with contextlib.ExitStack() as permits:
+            for limit in limits:
+                permits.enter_context(limit)
+            return _await_result(function(item))
+
+    async def await_with_permits(item: object) -> object:
+        async with contextlib.AsyncExitStack() as permits:
+            for limit in limits:
+                await permits.enter_async_context(limit)
+            return await function(item)
+
+    serve(await_with_permits if is_async(function) else call_with_permits, classes)
 
 
 def run_call(call: bytes, *, is_initializer: bool = False) -> bytes:
@@ -180,10 +229,39 @@ def run_remote_call(function: object, classes: Classes, *, initializer: bytes, c
     path = Path(os.environ["VOLLEY_WORKDIR"], output)
     with _exit_unless_loaded():
         unpack_outcome(run_call(initializer, is_initializer=True), "the initializer")
-    path.write_bytes(run_call(call))
+    files = LeftFiles()
+    outcome = run_call(call)
+    file = files.take_first()
+    if file:
+        print(f'a call wrote files such as {file}. Return their content, or set workdir to "." to write here', file=sys.stderr)
+    path.write_bytes(outcome)
 
 
-def run_trial(function: Any, params: dict[str, Any]) -> tuple[Any, list[dict[str, Any]]]:
-    """Return the result of a trial of `optimize`, and what it has reported."""
-    _task.trial_reports = []
-    return _await_result(function(**params)), _task.trial_reports
+def run_trial(function: Any, params: dict[str, Any], number: int, address: str | None) -> tuple[Any, list[dict[str, Any]]]:
+    """Return the result of a trial of `optimize`, and what it has reported.
+
+    Each report waits for the verdict of the script at `address`. Without one, it is a metric of the task.
+    """
+    from multiprocessing.connection import Client
+
+    reports = []
+    counts: collections.Counter[frozenset[str]] = collections.Counter()
+
+    def send_report(report: dict[str, Any]) -> None:
+        reports.append(report)
+        names = frozenset(report["metrics"])
+        counts[names] += 1
+        report.setdefault("step", counts[names])
+        if address is None:
+            _task.send_to_worker("metrics", report)
+            return
+        with Client(address) as script:
+            script.send((number, report))
+            is_pruned = script.recv()
+        if is_pruned:
+            raise Stopped("pruned")
+
+    if address is None:
+        signal.signal(signal.SIGTERM, _raise_stopped)
+    _task.send_trial_report = send_report
+    return _await_result(function(**params)), reports
