@@ -91,16 +91,13 @@ def test_misspelt_metric_is_explained():
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []
 
 
-def test_changed_settings_and_abandoned_jobs_are_reported(capfd):
-    Path("config.py").write_text("RATE = 1\nOPTIONS: dict = {'a': 1}\nSAME = 1\nTWICE = 1\nTWICE += 1\nKINDS = [1]\nKINDS.append(2)")
+def test_abandoned_jobs_are_reported(capfd):
     run_script("""
-import config, signal, volley
-config.RATE = config.OPTIONS["a"] = 2
-volley.map(lambda x: (config.RATE, signal.pause()), [1])
+import signal, volley
+volley.map(lambda x: signal.pause(), [1])
 volley.sweep(lambda x: signal.pause(), {"x": [1]})
 """)
     printed = capfd.readouterr().err
-    assert re.findall(r"config\.(\w+) differs", printed) == ["RATE", "OPTIONS"]
     assert "nothing reads its results" in printed and "call wait()" in printed
 
 
@@ -121,8 +118,8 @@ with volley.Executor(1) as pool:
 
 def test_items_fail_alone():
     class Odd(Exception):
-        def __init__(self, first, second):  # cannot be unpickled
-            super().__init__(first)
+        def __init__(self, first, second):
+            super().__init__(first, threading.Lock())  # cannot be pickled
 
     def work(kind):
         if kind == "odd":

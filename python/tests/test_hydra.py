@@ -9,14 +9,18 @@ import pytest
 import volley
 
 APP = """
-import os, hydra, omegaconf, helper
+import os, pickle, hydra, omegaconf, helper
 omegaconf.OmegaConf.register_new_resolver("twice", lambda x: 2 * x)
+helper.TOP = 8
+class Net: pass
 
 @hydra.main(config_path="conf", config_name="config", version_base="1.3")
 def main(config):
     if config.x < 0:
         os._exit(9)
     open("model.txt", "w").write(config.net.size.name)
+    pickle.dumps(hydra.utils.instantiate(config.net.kind))
+    open(os.path.dirname(__file__) + "/conf/net/size/small.yaml", "w").write("name: edited")
     return helper.TOP / config.y
 
 main()
@@ -27,9 +31,10 @@ def run_app(*overrides):
     os.makedirs("src/conf/net/size")
     Path("src/conf/config.yaml").write_text("defaults: [net/size: small, _self_]\nx: 1\nz: 1\ny: ${twice:${x}}")
     Path("src/conf/net/size/small.yaml").write_text("name: small")
-    Path("src/helper.py").write_text("TOP = 8")
+    Path("src/helper.py").write_text("TOP = 1")
     Path("src/app.py").write_text(APP)
     command = [sys.executable, "src/app.py", "-m", "hydra/launcher=volley", "hydra.job.chdir=true", *overrides]
+    command += ["hydra.launcher.concurrency=1", "+net.kind._target_=__main__.Net"]
     return subprocess.run(command, capture_output=True, text=True)
 
 

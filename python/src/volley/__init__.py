@@ -2,6 +2,7 @@
 """Run sweeps, maps and job files on your own machines."""
 
 import importlib
+import os
 from typing import TYPE_CHECKING
 
 # A module is imported when one of its names is used: a task that only reports metrics should start quickly.
@@ -19,6 +20,9 @@ _MODULES = {
     "_sweep": "sweep",
     "_task": "Stopped checkpoint_dir commit report",
 }
+
+if not os.environ.get("VOLLEY_SOCKET"):  # from now on, so that the script's changes to its modules can be sent
+    importlib.import_module("._snapshots", __name__).watch_modules()
 
 if TYPE_CHECKING:
     from ._errors import JobFailed as JobFailed

@@ -28,9 +28,11 @@ import cloudpickle
 
 from ._connection import Connection
 from ._job import Job, start
-from ._pickling import RemoteError, dumps
+from ._pickling import RemoteError, Uses, dumps
 from ._progress import print_message
 from ._sending import Shipment, scratch_folder, to_job_keys
+from ._settings import attach_settings, find_settings, find_sources, follow_script
+from ._snapshots import reloads, watch_modules
 from ._worker import run_remote_call, unpack_outcome
 
 P = ParamSpec("P")
@@ -66,7 +68,10 @@ class Executor(concurrent.futures.Executor):
             raise ValueError("max_workers must be greater than 0")
         self._max_workers = max_workers or os.cpu_count() or 1  # Dask reads it
         self._initializer = functools.partial(initializer, *initargs) if initializer else tuple
-        self._initializer_data = dumps(self._initializer)
+        watch_modules()
+        uses = Uses(self._initializer)
+        self._initializer_data = dumps(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
+        self._initialized_modules = find_sources(uses.modules)  # calls leave these as the initializer has
         self._needs = {"name": "executor", **needs, "reuse": False}
         target = list(Connection(["describe-target"]))
         self._is_warm = {"remote": False} in target and not any(needs.get(key) for key in _NEEDS_OF_OWN_JOB)
@@ -88,7 +93,9 @@ class Executor(concurrent.futures.Executor):
         calls = []
         try:
             bound = functools.partial(fn, *args, **kwargs)
-            calls.append(_Call(future, dumps(bound), None if self._is_warm else self._survey_call(bound)))
+            uses = Uses(bound)
+            call = attach_settings(bound, find_settings(uses.modules, uses.variables, self._initialized_modules), is_temporary=True)
+            calls.append(_Call(future, dumps(call), None if self._is_warm else self._survey_call(call)))
         except Exception as error:
             future.set_exception(error)
         with self._changed:
@@ -233,11 +240,20 @@ class Executor(concurrent.futures.Executor):
         job.wait(check=not was_retired)
 
     def _serve_task(self, task: socket.socket, job: Job, retired: threading.Event) -> None:
+        followed = None
+
+        def run_call(call: bytes) -> bytes:
+            nonlocal followed
+            if followed != (sys.path, reloads):
+                followed = sys.path.copy(), reloads.copy()
+                update = functools.partial(follow_script, [os.path.abspath(entry) for entry in sys.path], reloads, dict(os.environ))
+                unpack_outcome(_exchange(pipe, job, dumps(update)), "a reload")
+            return _exchange(pipe, job, call)
+
         with task, Pipe(os.dup(task.fileno())) as pipe:
             try:
                 if not retired.is_set():
-                    pipe.send([os.path.abspath(entry) for entry in sys.path])
-                    unpack_outcome(_exchange(pipe, job, self._initializer_data), "the initializer")
+                    unpack_outcome(run_call(self._initializer_data), "the initializer")
             except BaseException as error:
                 logging.getLogger("concurrent.futures").critical("Exception in initializer:", exc_info=True)
                 self._abort(error)
@@ -246,7 +262,7 @@ class Executor(concurrent.futures.Executor):
                     self._changed.wait_for(lambda: self._queue or retired.is_set())
                 if retired.is_set():
                     break
-                self._run_next_call(lambda call: _exchange(pipe, job, call.data))
+                self._run_next_call(lambda call: run_call(call.data))
             with contextlib.suppress(OSError):
                 task.shutdown(socket.SHUT_RDWR)  # a forked child may have the socket open too
 

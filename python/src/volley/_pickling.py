@@ -17,7 +17,7 @@ import pickle
 import sys
 import traceback
 import weakref
-from types import CodeType
+from types import BuiltinMethodType, CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, ClassVar, NamedTuple
 
 import cloudpickle
@@ -67,8 +67,16 @@ def _restore_cached_function(function: Any, parameters: dict[str, Any]) -> Any:
     return functools.lru_cache(**parameters)(function)
 
 
+def _restore_exception(kind: type[BaseException], args: tuple[Any, ...]) -> BaseException:
+    """Leave out the class's own __init__, which seldom takes the `args` that it has made."""
+    error = kind.__new__(kind, *args)
+    base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    base.__init__(error, *args)
+    return error
+
+
 class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
-    """Adds to cloudpickle the source lines for tracebacks, and the caches of functools."""
+    """Adds to cloudpickle the source lines for tracebacks, the caches of functools, and values that it would change."""
 
     def reducer_override(self, value: Any) -> Any:
         if isinstance(value, CodeType):
@@ -78,9 +86,39 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return NotImplemented if is_importable else (_restore_cached_function, (value.__wrapped__, value.cache_parameters()))
         if isinstance(value, functools.cached_property):  # has a lock before Python 3.12
             return type(value), (value.func,), {"attrname": value.attrname}
+        if isinstance(value, BaseException) and isinstance(type(value).__init__, FunctionType) and not getattr(value, "__slots__", ()):
+            reduced = value.__reduce__()
+            return (_restore_exception, reduced[:2], *reduced[2:]) if isinstance(value.__reduce__, BuiltinMethodType) else NotImplemented
+        if isinstance(value, MethodType | BuiltinMethodType):
+            name = getattr(value, "__name__", "")
+            for module in map(sys.modules.get, ("random", "numpy.random")):  # a copy would repeat its numbers, and ignore seed()
+                if module and vars(module).get(name) is value:
+                    return getattr, (module, name)
+        if isinstance(value, ModuleType) and type(value) is not ModuleType and sys.modules.get(value.__name__) is value:
+            return cloudpickle.cloudpickle.subimport, (value.__name__,)  # such as torch.backends.cudnn
         if isinstance(value, type):
             _sent_classes.add(value)
         return super().reducer_override(value)
+
+
+class Uses(Pickler):
+    """The modules and global variables that a value may use. A Survey would take too long for each call of an Executor."""
+
+    def __init__(self, value: object) -> None:
+        super().__init__(SimpleNamespace(write=id))
+        self.modules: set[str] = set()
+        self.variables: dict[str, object] = {}
+        self.dump(value)
+
+    def reducer_override(self, value: Any) -> Any:
+        reduced = super().reducer_override(value)
+        if isinstance(value, CodeType | ModuleType):
+            self.modules.update(value.co_names if isinstance(value, CodeType) else [value.__name__])
+        elif isinstance(value, FunctionType) and reduced is not NotImplemented:
+            self.variables |= reduced[2][1]["__globals__"]
+        elif callable(value):
+            self.modules.add(getattr(value, "__module__", None) or "")
+        return reduced
 
 
 class _ValuePickler(Pickler):

@@ -30,7 +30,8 @@ from ._errors import VolleyError
 from ._follower import EventHandler
 from ._job import Job, start
 from ._pickling import dumps
-from ._settings import find_changed_settings
+from ._settings import attach_settings, find_settings, warn_of_environment
+from ._snapshots import Place, watch_modules
 from ._survey import Survey
 from ._task import in_task
 from ._worker import EXIT_CANNOT_LOAD
@@ -104,22 +105,25 @@ class Shipment:
         keys["run"] = _to_launch_script(keys.pop("python", None))
         env = keys["env"] = dict(keys.get("env", {}))
         roots = _find_import_roots()
-        for name in find_changed_settings(self.survey.modules, roots):
-            warnings.warn(f"{name} differs from its file, and tasks see the file's value: pass yours as an argument", stacklevel=3)
+        watch_modules()
+        settings = {} if operation == "run-calls" else find_settings(self.survey.modules, self.survey.variables)  # a call has its own
+        settings_digest = self.survey.digest(settings) if settings else b""
+        program = self.survey.program()
+        warn_of_environment(program, self.survey.modules, keys)
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)
         if keys.get("reuse") is not False:
             reuse = keys["reuse"] = dict(keys["reuse"]) if isinstance(keys.get("reuse"), dict) else {}
             of_items = list(self.survey.classes.values())[self._class_count :]
-            code = [self._digest, of_items] if version is None else repr(version).encode()
+            code = [self._digest + settings_digest, of_items] if version is None else repr(version).encode()
             reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
             reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
         files = {
             "main.py": _MAIN.encode(),
             "runtime.zip": _pack_runtime(),
-            "function.pickle": self._pickle_with(entry, workdir),
-            "volley_function_uses.py": self.survey.program().encode(errors="replace"),
+            "function.pickle": self._pickle_with(entry, workdir, settings),
+            "volley_function_uses.py": program.encode(errors="replace"),
         }
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
         with _staged(files):
@@ -128,8 +132,9 @@ class Shipment:
             job._follower._quiet = True
         return job
 
-    def _pickle_with(self, entry: object, workdir: str | None) -> bytes:
-        data = dumps((entry, self._function, self.survey.classes, workdir))
+    def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
+        parts = entry, self._function, self.survey.classes, workdir
+        data = dumps(attach_settings(parts, settings) if settings else parts)
         if len(data) >= _WARN_BYTES:
             message = f"{name_function(self._function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
             if len(data) > _MAX_BYTES:

@@ -151,10 +151,10 @@ class _IdentityPickler(Pickler):
         if isinstance(value, PurePath):
             return type(value), (str(value),)
         reduced = super().reducer_override(value)
-        if reduced is NotImplemented:
-            if isinstance(value, ModuleType):
-                self.survey.modules.add(value.__name__)
-            elif callable(value):
+        if isinstance(value, ModuleType):
+            self.survey.modules.add(value.__name__)
+        elif reduced is NotImplemented:
+            if callable(value):
                 self.survey.modules.add(getattr(value, "__module__", None) or "")
         elif isinstance(value, FunctionType):
             return self._reduce_function(value, reduced[2][1])

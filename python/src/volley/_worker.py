@@ -212,13 +212,13 @@ def unpack_outcome(data: bytes, place: str) -> Any:
 
 
 def serve_calls(address: str) -> None:
-    """Run the calls of an Executor on this machine. The first is its initializer."""
+    """Run the calls of an Executor on this machine. The first sets sys.path, and the second is its initializer."""
     from multiprocessing.connection import Client
 
     with _exit_unless_loaded():
         script = Client(address)
     with contextlib.suppress(EOFError, ConnectionError):
-        sys.path[:] = script.recv()
+        script.send_bytes(run_call(script.recv_bytes()))
         script.send_bytes(run_call(script.recv_bytes(), is_initializer=True))
         while True:
             script.send_bytes(run_call(script.recv_bytes()))

@@ -18,6 +18,8 @@ from hydra.core.utils import JobReturn, JobStatus, configure_log, filter_overrid
 
 import volley
 from volley._pickling import Failure, dumps, loads
+from volley._settings import attach_settings, find_settings, warn_of_environment
+from volley._survey import Survey
 
 from . import VolleyLauncher
 from ._task import run_task
@@ -43,10 +45,24 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
     with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
         pickle.dump(sys.path, file)
         pickle.dump(run_task, file)
-        file.write(dumps((launcher.hydra_context, launcher.task_function, launcher.config, Singleton.get_state(), runs)))
+        file.write(_pickle_runs(launcher, runs))
     job = volley.run(_describe_sweep(launcher, file.name, runs), fresh=True, check=False, on=launcher.settings.pool)
     log.info("%s", job.summary.rstrip())
     return [_read_return(folder / f"{number}.pickle", runs[number], f"{job.id}:{number - first_number}") for number in runs]
+
+
+def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
+    """Compose the configs now: their files may be edited while runs wait."""
+    context, main, survey = launcher.hydra_context, vars(sys.modules["__main__"]), Survey()
+    configs = {number: context.config_loader.load_sweep_config(launcher.config, overrides) for number, overrides in runs.items()}
+    text = repr(configs)
+    # For `_target_: __main__.Model`. A spawned process imports the __file__.
+    names = {name: main[name] for name in ("__file__", *re.findall(r"\b__main__\.(\w+)", text)) if name in main}
+    survey.digest((launcher.task_function, names))
+    modules = survey.modules.union(re.findall(r"'_target_': '([\w.]+)", text))
+    warn_of_environment(text + survey.program(), modules, launcher.settings.job)
+    parts = context, launcher.task_function, Singleton.get_state(), names, {number: dumps(config) for number, config in configs.items()}
+    return dumps(attach_settings(parts, find_settings(modules, survey.variables)))
 
 
 def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]]) -> dict[str, Any]:

@@ -3,7 +3,7 @@
 
 import numbers
 import os
-import pickle
+import sys
 import traceback
 from pathlib import Path
 from typing import BinaryIO
@@ -13,17 +13,18 @@ from hydra.core.utils import JobStatus, run_job, setup_globals
 from omegaconf import open_dict
 
 import volley
-from volley._pickling import Failure, dumps
+from volley._pickling import Failure, TaskUnpickler, dumps, loads
 
 
 def run_task(file: BinaryIO, number: int) -> int:
     """Write the run's JobReturn beside the batch, and return the exit status."""
     batch_file = Path(file.name)
     with file:
-        context, function, sweep_config, singletons, runs = pickle.load(file)
+        context, function, singletons, names, configs = TaskUnpickler(file.read()).load()
+    vars(sys.modules["__main__"]).update(names)
     Singleton.set_state(singletons)
     setup_globals()
-    config = context.config_loader.load_sweep_config(sweep_config, runs[number])
+    config = loads(configs[number])
     with open_dict(config):
         config.hydra.job.id = config.hydra.job.num = number
     returned = run_job(function, config, "hydra.sweep.dir", "hydra.sweep.subdir", context)
