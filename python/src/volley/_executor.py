@@ -255,8 +255,9 @@ class Executor(concurrent.futures.Executor):
                 if not retired.is_set():
                     unpack_outcome(run_call(self._initializer_data), "the initializer")
             except BaseException as error:
-                logging.getLogger("concurrent.futures").critical("Exception in initializer:", exc_info=True)
-                self._abort(error)
+                if not retired.is_set():  # else the task may have been stopped as needless
+                    logging.getLogger("concurrent.futures").critical("Exception in initializer:", exc_info=True)
+                    self._abort(error)
             while not pipe.closed:
                 with self._changed:
                     self._changed.wait_for(lambda: self._queue or retired.is_set())
