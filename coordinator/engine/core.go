@@ -551,6 +551,9 @@ func (c *Core) Flush(now time.Time) error {
 			if full && mayWrite(c.journal, state.FormatQueuedLeases) == nil {
 				c.sched.EnablePrefetch()
 			}
+			if full && mayWrite(c.journal, state.FormatSlotsAcrossQueues) == nil {
+				c.sched.EnablePrefetchAcrossQueues()
+			}
 			var planErr error
 			c.sched.SetTime(now.UnixMilli())
 			c.sched.SetLag(c.lag.average)

@@ -53,11 +53,12 @@
 //
 // # Separate jobs
 //
-// A job with one task has no backlog of its own. Once eight such jobs of a class were short in a row, the
-// prefetcher queues Options.Target of the next ones behind each slot of the class, see state.SlotQueue. It
-// does so only while the class would get the slot again if it gave it up. Queued jobs are taken back when
-// someone else goes first, when a slot is idle for them, and when the job ahead has taken about five times
-// the target. Jobs with GPUs or limits and maps are not queued.
+// A job with one task has no backlog of its own. Once eight like jobs were short in a row (recentDurations), the
+// prefetcher queues Options.Target of the owner's next ones of that size behind each slot, see state.SlotQueue. They go
+// by age, from any queue (slotKind). As with an array, a slot that was just won gets a backlog, and is topped up only
+// while it would be won again. A backlog may pass short jobs of other sizes, and of owners who are about level, but no
+// older job of its owner that may be long. Queued jobs are taken back when someone else goes first, when a slot is idle for
+// them, and when the job ahead has taken about five times the target. Jobs with GPUs or limits and maps are not queued.
 //
 // When an array of short tasks has no more to grant, the arrayPrefetcher fills the backlog of a slot with the next
 // arrays, and takes them back in the same cases. Those are the owner's next, or without quotas the only job of the

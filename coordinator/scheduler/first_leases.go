@@ -13,16 +13,15 @@ import (
 const (
 	// guessLastsPlans is after how many full plans a job without a result counts as long, beyond two report intervals.
 	guessLastsPlans = 2
-	// maxWatchedJobs and maxPrograms bound the time and the memory of firstLeases.
+	// maxWatchedJobs bounds the time of firstLeases.
 	maxWatchedJobs = 256
-	maxPrograms    = 256
 )
 
 // firstLeases spares arrays of very short tasks the leases that only measure them: an array with no more tasks
 // than there are slots would take a round trip for each. Once minShortJobs arrays of a program were short in a row,
 // the first leases of the next have a backlog by their mean duration. If its tasks turn out longer, that is taken back.
 type firstLeases struct {
-	byProgram map[program]shortRun
+	byProgram shortRuns[program]
 	// watched have had their first lease, and have no result yet.
 	watched []watchedJob
 }
@@ -125,21 +124,13 @@ func (f *firstLeases) correctGuesses(s *state.State, full bool, reportEvery, bac
 		case us == 0 || us > uint64(maxGuessedDuration(s).Microseconds()):
 			delete(f.byProgram, w.program)
 		default:
-			f.noteShort(w.program, us)
+			f.byProgram.noteShort(w.program, us)
 		}
 		if w.guessUS > 0 {
 			takeBackLongBacklogs(s, j, 2*backlog, emit)
 		}
 		return true
 	})
-}
-
-func (f *firstLeases) noteShort(p program, us uint64) {
-	run := f.byProgram[p]
-	if f.byProgram == nil || run.jobs == 0 && len(f.byProgram) >= maxPrograms {
-		f.byProgram = map[program]shortRun{}
-	}
-	f.byProgram[p] = run.with(us)
 }
 
 // takeBackLongBacklogs takes back the whole backlog of the job's leases where it is longer than most.

@@ -3,7 +3,6 @@
 package scheduler
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -37,6 +36,8 @@ type prefetcher struct {
 	reservations *reservations
 	deviceRules  *deviceRules
 	enabled      bool
+	// acrossQueues: a slot may pass to a job of another queue or place.
+	acrossQueues bool
 	durations    recentDurations
 	// lastLeases has State.LastLease as of the latest full plans, the oldest first.
 	lastLeases []uint64
@@ -48,8 +49,8 @@ type prefetcher struct {
 	// overdue is the newest lease that was granted too long ago; 0: none.
 	overdue uint64
 	granted int
-	// sharedOut are the classes for which it has looked for idle workers.
-	sharedOut []state.ClassKey
+	// sharedOut are the kinds of job for which it has looked for idle workers.
+	sharedOut []slotKind
 }
 
 // plan takes back and grants queued leases. dirty are the workers that have changed, or with full all.
@@ -68,7 +69,7 @@ func (pf *prefetcher) plan(s *state.State, dirty []uint32, full bool, target tim
 		check = s.WorkersWithSlotQueues()
 	}
 	for _, num := range check {
-		pf.takeBackFrom(s.Worker(num))
+		pf.takeBackFrom(s.Worker(num), full)
 	}
 	if len(pf.durations.byClass) == 0 || len(s.Classes()) == 0 {
 		return
@@ -92,28 +93,32 @@ func (pf *prefetcher) advanceOverdue() {
 
 // takeBackFrom takes back the queued leases of a worker that are behind a long job, that someone else goes
 // before, or that another slot is free for.
-func (pf *prefetcher) takeBackFrom(w *state.Worker) {
-	var key state.ClassKey
-	var lastJob uint64
-	pool := "" // lastJob is that of key in this pool, which the slots of a worker mostly share
+func (pf *prefetcher) takeBackFrom(w *state.Worker, full bool) {
+	var kind slotKind
+	var lastJob uint64 // that of kind, which the slots of a worker mostly share
 	for _, q := range pf.s.SlotQueues(w) {
-		queued := q.Queued()
-		j := pf.s.Job(q.Holder().Job)
+		queued, holder := q.Queued(), q.Holder()
+		j := pf.s.Job(holder.Job)
 		if len(queued) == 0 || !j.MayShareSlot() {
 			continue
 		}
-		if pool != q.Holder().Pool() || key != j.Class() {
-			key, lastJob, pool = j.Class(), pf.lastJobInTurn(q.Holder(), w), q.Holder().Pool()
+		if own := pf.kindOfLease(holder); own != kind {
+			kind, lastJob = own, pf.lastJobOfBacklog(holder, w)
+		}
+		isMisplaced := func(l *state.Lease) bool {
+			return pf.kindOfLease(l) != kind || !pf.s.Pools().AdmitsLease(pf.s.Job(l.Job), l)
 		}
 		switch last := queued[len(queued)-1]; {
-		case q.Holder().ID <= pf.overdue:
+		case holder.ID <= pf.overdue:
 			if pf.takeBack(queued, 0) {
-				pf.durations.forget(key)
+				pf.durations.noteLong(j)
 			}
+		case full && slices.ContainsFunc(queued, isMisplaced): // a queue has got another quota, tier or pool
+			pf.takeBack(queued, 0)
 		case last.Job > lastJob:
 			pf.takeBack(queued, lastJob)
-		case last.AskedBack() == 0 && !slices.Contains(pf.sharedOut, key):
-			pf.sharedOut = append(pf.sharedOut, key)
+		case last.AskedBack() == 0 && !slices.Contains(pf.sharedOut, kind):
+			pf.sharedOut = append(pf.sharedOut, kind)
 			if pf.hasIdleSlotFor(pf.s.Job(last.Job)) {
 				pf.takeBack(queued[len(queued)/2:], 0)
 			}
@@ -149,171 +154,83 @@ func (pf *prefetcher) hasIdleSlotFor(j *state.Job) (found bool) {
 	return found
 }
 
-// isReserved reports whether a multi-node job, one that preempts, or a drain waits for the worker.
-func (pf *prefetcher) isReserved(w *state.Worker) bool {
-	if keepsRoom(pf.s, w) || pf.reservations.drainer.drainOn(w) != nil {
-		return true
-	}
-	if pf.reservations.multiNode == nil {
-		return false
-	}
-	_, reserved := pf.reservations.multiNode.spareRoom[w.Num]
-	return reserved
-}
-
-// topUp fills the queues of a worker's slots, class by class and pool by pool.
+// topUp fills the queues of a worker's slots, kind by kind.
 func (pf *prefetcher) topUp(w *state.Worker) {
 	var holders []*state.Lease
 	for l := range pf.s.UnqueuedLeases(w) {
-		if l.ID > pf.overdue && pf.s.Job(l.Job).MayShareSlot() {
+		if l.ID > pf.overdue && pf.depthFor(pf.s.Job(l.Job)) > 0 {
 			holders = append(holders, l)
 		}
 	}
-	most := uint64(min(maxQueuedPerSlot, maxQueuedPerWorker/max(len(holders), 1)))
+	most := min(maxQueuedPerSlot, maxQueuedPerWorker/max(len(holders), 1))
 	for len(holders) > 0 {
-		key, pool := pf.s.Job(holders[0].Job).Class(), holders[0].Pool()
-		var ofClass []*state.Lease
+		kind := pf.kindOfLease(holders[0])
+		var ofKind []*state.Lease
 		holders = slices.DeleteFunc(holders, func(l *state.Lease) bool {
-			same := l.Pool() == pool && pf.s.Job(l.Job).Class() == key
+			same := pf.kindOfLease(l) == kind
 			if same {
-				ofClass = append(ofClass, l)
+				ofKind = append(ofKind, l)
 			}
 			return same
 		})
-		// Of jobs that take more than half of the target, a round trip is a small part.
-		if depth := min(pf.durations.jobsWithin(key, pf.targetUS()), most); depth >= 2 {
-			pf.queueJobs(w, key, ofClass, int(depth))
-		}
+		pf.queueJobs(w, ofKind, most)
 	}
 }
 
-// queueJobs queues the oldest jobs of a class behind the holders, each for the slot with the fewest, until
-// all have depth of them.
-func (pf *prefetcher) queueJobs(w *state.Worker, key state.ClassKey, holders []*state.Lease, depth int) {
-	s := pf.s
-	c := s.Class(key)
-	if c == nil || !c.Place.Matches(w) || w.HasDevices() && pf.deviceRules.keepsOffDevices(s, key, c.Place) {
+// queueJobs queues the oldest jobs that may follow the holders, which are of one kind, each for the slot with the
+// fewest, until all have a backlog or most of them.
+func (pf *prefetcher) queueJobs(w *state.Worker, holders []*state.Lease, most int) {
+	s, first := pf.s, holders[0]
+	classes, waiting := pf.findFollowers(first, w)
+	if len(classes) == 0 {
 		return
 	}
-	lastJob := pf.lastJobInTurn(holders[0], w)
-	// No more than the worker's share, so that the others get work too.
-	left := min((len(c.Jobs())+s.ReadyWorkers()-1)/s.ReadyWorkers(), maxQueuedPerPlan-pf.granted)
-	for level := range depth {
+	if classes[0].Jobs()[0] > pf.lastJobInTurn(first, w) { // then only a slot that was just won gets a backlog
+		holders = slices.DeleteFunc(holders, func(l *state.Lease) bool { return l.SlotQueue() != nil })
+	}
+	lastJob := pf.lastJobOfBacklog(first, w)
+	// No more than the worker's share among those that the owner can expect, so that the others get work too.
+	workers := max(int(classes[0].Contender().PartOf(uint64(s.ReadyWorkers()))), 1)
+	left := min((waiting+workers-1)/workers, maxQueuedPerPlan-pf.granted)
+	for level := range most {
 		for _, holder := range holders {
 			if q := holder.SlotQueue(); q != nil && len(q.Queued()) > level {
 				continue
 			}
-			if left == 0 || len(c.Jobs()) == 0 || c.Jobs()[0] > lastJob {
+			if left == 0 {
 				return
 			}
-			j := s.Job(c.Jobs()[0])
-			if !pf.mayBeQueued(j, w) {
+			j := s.Job(classes[0].Jobs()[0])
+			if j.ID > lastJob || level >= pf.depthFor(j) || jobOutlivesWorker(s, j, w) {
 				return // and no later job passes it
 			}
-			_, attempt := j.NextReady(1)
-			pf.emit(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{
-				NodeId: w.NodeID(), Job: j.ID, Attempt: attempt, Parallel: 1, Runs: []uint64{0, 1}, Behind: holder.ID, Pool: state.PoolField(j, holder.Pool()),
-			}}})
-			left--
-			pf.granted++
+			pf.queueBehind(holder, j, w)
+			if left--; len(classes[0].Jobs()) == 0 {
+				classes = classes[1:]
+			} else {
+				requeueFirst(classes)
+			}
 		}
 	}
 }
 
-// mayBeQueued reports whether the job could have a slot of the worker, and nothing says that it is long.
-func (pf *prefetcher) mayBeQueued(j *state.Job, w *state.Worker) bool {
-	return j.MayShareSlot() && j.Spec.GetEstimateMs() <= pf.target.Milliseconds() && j.MeanDuration() <= pf.targetUS() && !jobOutlivesWorker(pf.s, j, w)
+func (pf *prefetcher) queueBehind(holder *state.Lease, j *state.Job, w *state.Worker) {
+	_, attempt := j.NextReady(1)
+	pf.emit(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{
+		NodeId: w.NodeID(), Job: j.ID, Attempt: attempt, Parallel: 1, Runs: []uint64{0, 1}, Pool: state.PoolField(j, holder.Pool()),
+		Behind: holder.ID, AcrossQueues: j.Class() != pf.s.Job(holder.Job).Class(),
+	}}})
+	pf.granted++
 }
 
-// lastJobInTurn returns the newest job of the holder's class that may get its slot next: waiting work of
-// other classes goes before later ones. It is 0 if such work goes before all. For a queued lease it answers as
-// if that were the holder.
-func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64 {
-	s, j := pf.s, pf.s.Job(holder.Job)
-	key := j.Class()
-	if s.Quotas().Exceeded(j, holder) || !s.Pools().AdmitsLease(j, holder) || pf.isReserved(w) {
+// depthFor is how many jobs like this one are a backlog for a slot; 0: it is not queued.
+func (pf *prefetcher) depthFor(j *state.Job) int {
+	if !j.MayShareSlot() || j.Spec.GetEstimateMs() > pf.target.Milliseconds() || j.MeanDuration() > pf.targetUS() {
 		return 0
 	}
-	tier, owner := s.Queue(key.Queue).GetTier(), holder.Account()
-	// As if the owner had given the slot up a target ago. Otherwise owners who are level would take it from each
-	// other after every job.
-	standing := owner.StandingWithout(state.CPUUse, state.TaskAmount(key.Shape, w), pf.target.Milliseconds())
-	if holder.Queued() && holder.SlotQueue().Holder().Account() != owner {
-		standing = owner.Standing(state.CPUUse)
+	// Of jobs that take more than half of the target, a round trip is a small part.
+	if depth := pf.durations.jobsWithin(j, pf.targetUS()); depth >= 2 {
+		return int(depth)
 	}
-	for _, line := range s.Lines() {
-		if line.Tier >= tier && pf.hasClaimIn(line, holder, standing, line.Tier > tier || line.Kind != state.CPUUse) {
-			return 0
-		}
-	}
-	lastJob := uint64(math.MaxUint64)
-	for _, own := range owner.Contenders() {
-		for _, c := range own.Classes() {
-			switch {
-			case c.Tier() != tier || c.Key == key || c.Key.Priority < key.Priority || !pf.waitsFor(c, holder):
-			case c.Key.Priority > key.Priority:
-				return 0
-			default:
-				lastJob = min(lastJob, c.Jobs()[0])
-			}
-		}
-	}
-	return lastJob
-}
-
-// hasClaimIn reports whether someone in the line waits for the holder's slot and goes before its owner, who
-// has that standing. With allFirst, everybody in the line does.
-func (pf *prefetcher) hasClaimIn(line *state.Line, holder *state.Lease, standing state.Standing, allFirst bool) bool {
-	w, owner := pf.s.Worker(holder.Worker), holder.Account()
-	fitsHere := func(d *state.Demand) bool { return d.Place.Matches(w) && fits(w.EmptyRoom(), d.Key.Shape) > 0 }
-	if pf.s.Quotas().Empty() && !slices.ContainsFunc(line.Demands(), fitsHere) {
-		return false
-	}
-	goesFirst := func(c *state.Contender) bool { return allFirst || c.Standing().Compare(standing, nil) < 0 }
-	hasClaim := func(g *state.LineGroup) bool {
-		for _, c := range g.Contenders() {
-			if c.Account() == owner && !allFirst {
-				continue
-			}
-			if !goesFirst(c) {
-				break
-			}
-			if slices.ContainsFunc(c.Classes(), func(c *state.Class) bool { return pf.waitsFor(c, holder) }) {
-				return true
-			}
-		}
-		return false
-	}
-	own := line.GroupOf(owner)
-	for _, g := range line.Groups() {
-		if g == own {
-			continue
-		}
-		if !goesFirst(g.Contenders()[0]) {
-			break
-		}
-		if hasClaim(g) {
-			return true
-		}
-	}
-	return own != nil && hasClaim(own)
-}
-
-// waitsFor reports whether the class waits for what the holder has: room on its worker, or a part of a quota or limit.
-// Multi-node jobs wait for room by their reservation.
-func (pf *prefetcher) waitsFor(c *state.Class, holder *state.Lease) bool {
-	s, first := pf.s, pf.s.Job(c.Jobs()[0])
-	if left, quota := s.QuotaLeft(first); left == 0 {
-		key := s.Job(holder.Job).Class()
-		shared := []state.Subject{state.UserSubject(key.Owner.User), state.GroupSubject(key.Owner.Group), state.QueueSubject(key.Queue)}
-		isShared := slices.Contains(shared, quota.Subject) || quota.Subject == state.PoolSubject(holder.Pool()) ||
-			quota.Subject.IsPool() && s.Pools().HasChoice(first) && slices.Contains(s.Pools().Choices(first), holder.Pool())
-		return !quota.NeverFits() && quota.Resource != state.QuotaGPUs && isShared
-	}
-	return c.Key.MultiNode == "" && !first.WaitsForPermits() && pf.needsOf(first).fitsOn(s.Worker(holder.Worker))
-}
-
-func (pf *prefetcher) needsOf(j *state.Job) classNeeds {
-	key := j.Class()
-	return classNeeds{key: key, place: &j.Place, keepsOffDevices: pf.deviceRules.keepsOffDevices(pf.s, key, &j.Place), taskEnd: taskEndIfStarted(pf.s, j)}
+	return 0
 }

@@ -28,6 +28,7 @@ func newShortJobs(t *testing.T, jobs int, d time.Duration) *shortJobs {
 	t.Helper()
 	c := &shortJobs{cluster: newCluster(t, Options{}), t: t, now: 1}
 	c.p.EnablePrefetch()
+	c.p.EnablePrefetchAcrossQueues()
 	c.connect("a", 2, 1)
 	for range jobs {
 		c.submit("ann", &volleyv1.JobSpec{})
@@ -161,7 +162,7 @@ func TestWhatIsNotQueued(t *testing.T) {
 	for name, spec := range map[string]*volleyv1.JobSpec{
 		"a job with a long estimate": {EstimateMs: 60_000},
 		"a map":                      {Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{}}}},
-		"a job of another size":      {Resources: &volleyv1.Resources{CpuMilli: 2000}},
+		"another program and size":   {Run: "train", Resources: &volleyv1.Resources{CpuMilli: 2000}},
 	} {
 		t.Run("past "+name, func(t *testing.T) {
 			c := newShortJobs(t, minShortJobs+2, time.Millisecond)

@@ -87,6 +87,9 @@ func New(o Options) *Scheduler {
 // EnablePrefetch lets Plan queue short jobs on workers. That needs state.FormatQueuedLeases.
 func (p *Scheduler) EnablePrefetch() { p.prefetcher.enabled = true }
 
+// EnablePrefetchAcrossQueues lets such jobs follow those of other queues. That needs state.FormatSlotsAcrossQueues.
+func (p *Scheduler) EnablePrefetchAcrossQueues() { p.prefetcher.acrossQueues = true }
+
 // Emit applies a decision to the state that Plan is looking at.
 type Emit func(*journalv1.Entry)
 

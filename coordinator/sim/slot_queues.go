@@ -17,7 +17,7 @@ type slotQueues struct{ s *sim }
 // hasBursts reports whether the run has bursts. It draws no random number, so that other seeds keep their meaning.
 func (q slotQueues) hasBursts() bool { return q.s.opts.Seed%8 == 5 }
 
-// maybeSubmitBurst sometimes follows a submit with many of the same owner and queue, and one task each,
+// maybeSubmitBurst sometimes follows a submit with many of the same owner, and one task each,
 // or in half of the runs a few.
 func (q slotQueues) maybeSubmitBurst(like *journalv1.Submit) {
 	s, c := q.s, q.s.client
@@ -33,6 +33,9 @@ func (q slotQueues) maybeSubmitBurst(like *journalv1.Submit) {
 			if s.chance(0.5) {
 				op.User = op.IdempotencyKey
 			}
+		}
+		if op.GetSize() == 1 && like.GetSpec().GetQueue() != "" && s.chance(0.5) {
+			op.Spec.Queue = oneOf(s.rng, sharingQueues...)
 		}
 		if s.chance(0.02) {
 			op.Spec.TimeoutMs = 2000 // holds up those behind it

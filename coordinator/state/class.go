@@ -29,6 +29,12 @@ func (a ClassKey) SameDemand(b ClassKey) bool {
 	return a == b
 }
 
+// InAnyQueue returns the key without its queue and place, which is what jobs in one SlotQueue have in common.
+func (a ClassKey) InAnyQueue() ClassKey {
+	a.Queue, a.Place = "", ""
+	return a
+}
+
 func (a ClassKey) compare(b ClassKey) int {
 	if a.Priority != b.Priority || a.Owner != b.Owner { // most comparisons end here
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Owner.Compare(b.Owner))
@@ -45,8 +51,8 @@ func (a ClassKey) compare(b ClassKey) int {
 // own concurrency, oldest first.
 type Class struct {
 	Key ClassKey
-	// jobs[head:] are the ids, ascending. Jobs mostly leave from the front, which only
-	// moves head; deleting from a plain slice would move up to 10^5 ids each time.
+	// jobs[head:] are the ids, ascending. Jobs mostly leave and come back near the front, which
+	// moves head and the few before them; a plain slice would move up to 10^6 ids each time.
 	jobs []uint64
 	head int
 	// Place that Key.Place stands for. Not to be written to.
@@ -79,9 +85,10 @@ func (c *Class) insert(id uint64) {
 	if found {
 		return
 	}
-	if i == 0 && c.head > 0 {
+	if c.head > 0 && i <= len(c.Jobs())/2 {
 		c.head--
-		c.jobs[c.head] = id
+		copy(c.Jobs(), c.Jobs()[1:i+1])
+		c.Jobs()[i] = id
 		return
 	}
 	c.jobs = slices.Insert(c.jobs, c.head+i, id)
@@ -92,10 +99,11 @@ func (c *Class) remove(id uint64) {
 	if !found {
 		return
 	}
-	if i > 0 {
+	if i > len(c.Jobs())/2 {
 		c.jobs = slices.Delete(c.jobs, c.head+i, c.head+i+1)
 		return
 	}
+	copy(c.Jobs()[1:], c.Jobs()[:i])
 	c.head++
 	if c.head > 64 && c.head > len(c.jobs)/2 {
 		c.jobs = slices.Delete(c.jobs, 0, c.head)

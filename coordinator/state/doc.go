@@ -118,10 +118,10 @@
 //
 // # Queued leases
 //
-// A job with one task may be granted to a worker that has no room, behind a job of its class, and an
+// A job with one task may be granted to a worker that has no room, behind a like job of its owner, and an
 // array behind an array of any owner: see SlotQueue. State and worker pass the slot on by the same rule, so
 // the worker needs no message between two jobs. The state is a report behind the worker, which changes no
-// sum but those of owners.
+// sum but those of owners and queues.
 //
 // # Fencing
 //

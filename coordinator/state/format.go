@@ -63,6 +63,8 @@ const (
 	FormatKeptReasons = 7
 	// FormatQueuedLeases adds leases that are queued for the slot of another.
 	FormatQueuedLeases = 7
+	// FormatSlotsAcrossQueues adds leases that are queued for the slot of a job of another queue or place.
+	FormatSlotsAcrossQueues = 8
 	// FormatPools adds the settings of pools, and leases in the pools of their queue.
 	FormatPools = 7
 	// FormatHistories adds histories of metrics, and tasks that are stopped early.
@@ -108,6 +110,9 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		return BaseFormat
 	}
 	if g := e.GetGrant(); g != nil { // one for each separate job
+		if g.GetAcrossQueues() {
+			return FormatSlotsAcrossQueues
+		}
 		if g.GetBehind() != 0 {
 			return FormatQueuedLeases
 		}

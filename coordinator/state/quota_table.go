@@ -61,6 +61,12 @@ func (t *QuotaTable) Changes() uint64 { return t.changes + t.pools.changes }
 // Own returns the quota that was set for the subject, which must not be written to; nil: none.
 func (t *QuotaTable) Own(of Subject) *volleyv1.Quota { return t.quotas[of] }
 
+// LimitsTasksOf reports whether the subject has a quota of tasks or CPUs, its own or the default.
+func (t *QuotaTable) LimitsTasksOf(of Subject) bool {
+	limitsTasks := func(q *volleyv1.Quota) bool { return q != nil && (q.CpuMilli != nil || q.Tasks != nil) }
+	return len(t.quotas) > 0 && (limitsTasks(t.quotas[of]) || limitsTasks(t.quotas[Subject{of.Kind, DefaultSubject}]))
+}
+
 // add adds n times the amounts to the counters of the job's subjects.
 func (t *QuotaTable) add(j *Job, amounts quotaAmounts, n int64) {
 	for of := range subjectsOf(j.User, j.Spec) {

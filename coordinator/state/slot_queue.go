@@ -10,8 +10,8 @@ import (
 )
 
 // SlotQueue is the leases that use one slot of a worker, one after the other. The first has the slot. The
-// others are queued: they take no room, and count for no quota and no account. All are of jobs of one class
-// with one task each, or all of arrays that ask for the same room. Only a holder may have more slots than this one.
+// others are queued: they take no room, and count for no quota and no account. All ask for the same room, and
+// are of one owner's jobs with one task each, or all of arrays. Only a holder may have more slots than this one.
 type SlotQueue struct {
 	// id names the slot to the worker. It is the number of a lease that had the slot.
 	id     uint64
@@ -126,7 +126,7 @@ func mayFollow(j, ahead *Job) bool {
 	if j.MayQueueAsArray() {
 		return ahead.MayQueueAsArray() && j.Class().SameDemand(ahead.Class())
 	}
-	return j.MayShareSlot() && ahead.MayShareSlot() && j.Class() == ahead.Class()
+	return j.MayShareSlot() && ahead.MayShareSlot() && j.Class().InAnyQueue() == ahead.Class().InAnyQueue()
 }
 
 // checkQueuedGrant refuses a grant that cannot be queued behind the lease that it names, which may be nil.
