@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 )
 
 // CheckURL refuses what is not s3://BUCKET or s3://BUCKET/KEY.
@@ -50,7 +52,7 @@ func OpenCurrent(ctx context.Context, url string) (body io.ReadCloser, err error
 // Metadata returns what was given to Upload.
 func Metadata(ctx context.Context, url string) (metadata map[string]string, err error) {
 	err = callForObject(ctx, "read", url, func(api *s3.Client, bucket, key *string, inRegion func(*s3.Options)) error {
-		out, err := api.HeadObject(ctx, &s3.HeadObjectInput{Bucket: bucket, Key: key}, inRegion)
+		out, err := s3store.HeadObject(ctx, api, *bucket, *key, inRegion)
 		if err == nil {
 			metadata = out.Metadata
 		}

@@ -3,13 +3,11 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -17,61 +15,34 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 )
 
-// reloadAfter is the least time between two searches for credentials, which may take seconds.
-const reloadAfter = 10 * time.Second
+// maxExportedCABytes keeps a copy of all public CAs out of a job's secret.
+const maxExportedCABytes = 32 << 10
 
 // CredentialsSecret is the name of the secret of a job that holds the result of ExportCredentials. It is
 // for workers and coordinators, and no task gets it.
 const CredentialsSecret = "VOLLEY_S3_CREDENTIALS" //nolint:gosec // a name
 
-// exported is what ExportCredentials encodes. Without a key, requests are not signed.
-type exported struct {
-	AccessKeyID     string `json:"accessKeyId,omitempty"`
-	SecretAccessKey string `json:"secretAccessKey,omitempty"`
-	SessionToken    string `json:"sessionToken,omitempty"`
-	Region          string `json:"region,omitempty"`
-	Endpoint        string `json:"endpoint,omitempty"`
-}
-
 // Client reaches one server with one set of credentials.
 type Client struct {
-	secret func(context.Context) (string, error) // nil: the credentials of this process
-
-	mu      sync.Mutex
-	session *session // nil: to be loaded
-
-	regions sync.Map // bucket to region, where the server has named one
-	outage  outage
-}
-
-// session is a client of the SDK with the credentials that were found at one time.
-type session struct {
-	api    *s3.Client
-	loaded time.Time
-	// credentials says which are used, for errors.
-	credentials string
-	signed      bool
-
+	server   *s3store.Client
+	outage   outage
 	direct   directGetters
 	readable sync.Map // bucket to the key of an object that the SDK has got from it
 }
 
 // failsAlone returns ErrRefused or ErrServerFault if err is about one object, while the same credentials still reach
 // another; else nil.
-func (s *session) failsAlone(ctx context.Context, err error, bucket, key string, inRegion func(*s3.Options)) (cause error) {
+func (c *Client) failsAlone(ctx context.Context, err error, bucket, key string) (cause error) {
 	answer, answered := errors.AsType[*smithyhttp.ResponseError](err)
-	other, known := s.readable.Load(bucket)
-	if !answered || !known || other == key || errorCode(err) == "InvalidObjectState" {
+	other, known := c.readable.Load(bucket)
+	if !answered || !known || other == key || s3store.ErrorCode(err) == "InvalidObjectState" {
 		return nil
 	}
 	switch answer.HTTPStatusCode() {
@@ -83,33 +54,66 @@ func (s *session) failsAlone(ctx context.Context, err error, bucket, key string,
 		return nil
 	}
 	// Not HeadObject, which needs no key to decrypt with.
-	out, err := s.api.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String(other.(string))}, inRegion)
+	err = c.sendRead(ctx, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
+		out, err := api.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String(other.(string))}, inRegion)
+		if err == nil {
+			out.Body.Close()
+		}
+		return err
+	})
 	if err != nil {
 		return nil
 	}
-	out.Body.Close()
 	return cause
 }
 
 // NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it
 // first needs them it calls secret, for a result of ExportCredentials.
-func NewClient(secret func(context.Context) (string, error)) *Client { return &Client{secret: secret} }
+// Only credentials that this process has exported itself, as in `volley run`, are renewed from its environment.
+func NewClient(secret func(context.Context) (string, error)) *Client {
+	return &Client{server: s3store.NewClient(func(ctx context.Context, refused *s3store.Session) (*s3store.Session, error) {
+		text, err := secret(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var given s3store.Settings
+		if json.Unmarshal([]byte(text), &given) != nil {
+			return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
+		}
+		if _, ours := exportedHere.Load(given); ours && refused != nil {
+			if own, err := connectAsProcess(ctx, refused); err == nil && own.Settings.Endpoint == given.Endpoint {
+				return own, nil
+			}
+		}
+		return s3store.NewSession(ctx, s3store.Config{}, &given)
+	})}
+}
 
-// ExportCredentials returns the credentials, region and endpoint of this process, for NewClient in
+func connectAsProcess(ctx context.Context, _ *s3store.Session) (*s3store.Session, error) {
+	return s3store.NewSession(ctx, s3store.Config{}, nil)
+}
+
+// exportedHere is the set of the Settings that this process has exported with a secret key, which nobody can guess.
+var exportedHere sync.Map
+
+// ExportCredentials returns the credentials and S3 settings of this process, for NewClient in
 // another. The result is a secret. expires is zero for credentials that do not.
 func ExportCredentials(ctx context.Context) (secret string, expires time.Time, err error) {
-	s, err := OwnClient().load(ctx)
+	s, err := OwnClient().server.Session(ctx)
 	if err != nil {
 		return "", time.Time{}, err
 	}
-	o := s.api.Options()
-	out := exported{Region: o.Region, Endpoint: aws.ToString(o.BaseEndpoint)}
-	if s.signed {
-		c, err := o.Credentials.Retrieve(ctx)
+	out := s.Settings
+	if len(out.CABundle) > maxExportedCABytes {
+		out.CABundle = ""
+	}
+	if s.Signed() {
+		c, err := s.API.Options().Credentials.Retrieve(ctx)
 		if err != nil {
 			return "", time.Time{}, fmt.Errorf("get credentials for S3: %w", err)
 		}
 		out.AccessKeyID, out.SecretAccessKey, out.SessionToken = c.AccessKeyID, c.SecretAccessKey, c.SessionToken
+		exportedHere.Store(out, true)
 		if c.CanExpire {
 			expires = c.Expires
 		}
@@ -139,104 +143,39 @@ var ownClients sync.Map
 // OwnClient returns the client that is used without WithClient. It reads the whole environment, so keep it for many calls.
 func OwnClient() *Client {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return !strings.HasPrefix(v, "AWS_") })
-	c, _ := ownClients.LoadOrStore(strings.Join(env, "\x00"), new(Client))
+	c, _ := ownClients.LoadOrStore(strings.Join(env, "\x00"), &Client{server: s3store.NewClient(connectAsProcess)})
 	return c.(*Client)
 }
 
-// load returns the session, and makes one if there is none.
-func (c *Client) load(ctx context.Context) (*session, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.session != nil {
-		return c.session, nil
-	}
-	// Other servers than AWS take this for "no region", and AWS answers with the right one.
-	options := append(s3store.LoadOptions(0), config.WithDefaultRegion("us-east-1"))
-	var given exported
-	if c.secret != nil {
-		text, err := c.secret(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if json.Unmarshal([]byte(text), &given) != nil {
-			return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
-		}
-		options = append(options, config.WithRegion(given.Region),
-			config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(given.AccessKeyID, given.SecretAccessKey, given.SessionToken)))
-	}
-	loaded, err := config.LoadDefaultConfig(ctx, options...)
-	if err != nil {
-		return nil, fmt.Errorf("read the AWS configuration: %w", err)
-	}
-	s := &session{loaded: time.Now()}
-	found, err := loaded.Credentials.Retrieve(ctx)
-	switch {
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case err == nil && c.secret != nil:
-		s.signed, s.credentials = true, "the submitter's access key "+found.AccessKeyID+" was used"
-	case err == nil:
-		s.signed, s.credentials = true, "the access key "+found.AccessKeyID+" was used"
-	case c.secret != nil:
-		s.credentials = "the submitter had no credentials"
-	case strings.Contains(err.Error(), "EC2 IMDS"): // the last place where the SDK looks
-		s.credentials = "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-	default:
-		s.credentials = "no credentials were found: " + err.Error()
-	}
-	s.api = s3.NewFromConfig(loaded, func(o *s3.Options) {
-		if !s.signed {
-			o.Credentials = aws.AnonymousCredentials{}
-		}
-		if c.secret != nil {
-			if o.BaseEndpoint = nil; given.Endpoint != "" {
-				o.BaseEndpoint = &given.Endpoint
-			}
-		}
-		// Few servers other than AWS have a name for every bucket.
-		o.UsePathStyle = o.BaseEndpoint != nil
-		// It would be a line on stderr for every object.
-		o.DisableLogOutputChecksumValidationSkipped = true
-	}, s3store.AdaptToEndpoint, s3.WithAPIOptions(addOddDateRemover))
-	c.session = s
-	return s, nil
-}
-
-// call makes a request in the region of the bucket. If that is denied and there is another access key by now, it
-// makes it once more with that. Its error begins with where.
-func (c *Client) call(ctx context.Context, where, bucket string, request func(api *s3.Client, inRegion func(*s3.Options)) error) error {
-	s, err := c.load(ctx)
-	if err != nil {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	if err = c.callWith(ctx, s, where, bucket, request); errors.Is(err, objstore.ErrDenied) {
-		if next, loadErr := c.load(ctx); loadErr == nil && next.signed && next.credentials != s.credentials {
-			return c.callWith(ctx, next, where, bucket, request)
-		}
+// send makes a request, and waits for a server that is away if ctx says so. Its error is that of the SDK.
+func (c *Client) send(ctx context.Context, bucket string, request s3store.Request, options ...func(*s3.Options)) (err error) {
+	for again := true; again; again = ctx.Value(waitKey{}) != nil && c.outage.waitAfter(ctx, err) {
+		err = c.server.Send(ctx, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
+			return request(api, func(o *s3.Options) {
+				for _, option := range append(options, inRegion, s3.WithAPIOptions(addOddDateRemover)) {
+					option(o)
+				}
+			})
+		})
 	}
 	return err
 }
 
-func (c *Client) callWith(ctx context.Context, s *session, where, bucket string, request func(api *s3.Client, inRegion func(*s3.Options)) error) error {
-	var used string
-	inRegion := func(o *s3.Options) {
-		if region, ok := c.regions.Load(bucket); ok {
-			o.Region = region.(string)
-		}
-		used = o.Region
+// sendRead is send for the data of a map. If the credentials are denied it asks without them, since a public
+// bucket refuses a key that is expired, unknown, or limited to other buckets.
+func (c *Client) sendRead(ctx context.Context, bucket string, request s3store.Request) error {
+	err := c.send(ctx, bucket, request)
+	if !s3store.IsDenied(err) {
+		return err
 	}
-	err := request(s.api, inRegion)
-	if region := regionNamedBy(err); region != "" && region != used {
-		c.regions.Store(bucket, region)
-		err = request(s.api, inRegion)
+	if s, _ := c.server.Session(ctx); s == nil || !s.Signed() {
+		return err
 	}
-	for ctx.Value(waitKey{}) != nil && c.outage.waitAfter(ctx, err) {
-		err = request(s.api, inRegion)
+	unsignedErr := c.send(ctx, bucket, request, func(o *s3.Options) { o.Credentials = nil })
+	if code := s3store.ErrorCode(unsignedErr); unsignedErr == nil || code == "NoSuchKey" || code == "PreconditionFailed" {
+		return unsignedErr
 	}
-	if err == nil {
-		return nil
-	}
-	return c.explain(ctx, s, where, bucket, err)
+	return err
 }
 
 // credentialCodes are the errors of a server that are about the credentials, whatever the object.
@@ -244,59 +183,32 @@ var credentialCodes = map[string]bool{
 	"ExpiredToken": true, "InvalidToken": true, "InvalidAccessKeyId": true, "SignatureDoesNotMatch": true, "XAdminUserNotFound": true,
 }
 
-// explain says which server or credentials an error is about.
-func (c *Client) explain(ctx context.Context, s *session, where, bucket string, err error) error {
-	if ctx.Err() != nil {
+// explain turns the result of send into an error for the user that begins with where, or nil.
+func (c *Client) explain(ctx context.Context, where, bucket string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
 		return fmt.Errorf("%s: %w", where, context.Cause(ctx))
-	}
-	server := cmp.Or(aws.ToString(s.api.Options().BaseEndpoint), "AWS")
-	if u, err := url.Parse(server); err == nil {
-		server = u.Redacted()
-	}
-	if failed, ok := errors.AsType[*url.Error](err); ok {
-		if isUntrusted(err) {
-			host, _ := os.Hostname()
-			return fmt.Errorf("%s: %s: %w; if its CA is private, set AWS_CA_BUNDLE for volley on %s", where, server, failed.Err, cmp.Or(host, "this machine"))
-		}
-		if server == "AWS" && s3store.IsDirectoryBucket(bucket) {
-			// Its host name has the region, so there is no server that could name the right one.
-			server += " in " + s.api.Options().Region + " (for a directory bucket, AWS_REGION must be its region)"
-		}
-		return fmt.Errorf("%s: no answer from %s: %w", where, server, failed.Err)
-	}
-	if errorCode(err) == "InvalidObjectState" {
+	case s3store.ErrorCode(err) == "InvalidObjectState":
 		return fmt.Errorf("%s: %w", where, ErrArchived)
 	}
 	if refusal, ok := errors.AsType[smithy.APIError](err); ok && credentialCodes[refusal.ErrorCode()] {
 		where, err = "bucket "+bucket, refusal // without key and request, so that it is one reason for all tasks
 	}
-	switch err = s3store.WrapError(where, err); {
-	case errors.Is(err, objstore.ErrNoBucket):
-		return fmt.Errorf("%w; bucket %q was looked for at %s", err, bucket, server)
-	case errors.Is(err, objstore.ErrDenied):
-		// The user may log in again, or replace ~/.aws/credentials, while a worker runs.
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.session == s && time.Since(s.loaded) > reloadAfter {
-			c.session = nil
-		}
-		return fmt.Errorf("%w at %s; %s", err, server, s.credentials)
+	return c.server.Explain(where, bucket, err)
+}
+
+func (c *Client) call(ctx context.Context, where, bucket string, request s3store.Request) error {
+	return c.explain(ctx, where, bucket, c.send(ctx, bucket, request))
+}
+
+// callToFind is call for a request that looks for the data of a map.
+func (c *Client) callToFind(ctx context.Context, where, bucket string, request s3store.Request) error {
+	refusal := c.sendRead(ctx, bucket, request)
+	err := c.explain(ctx, where, bucket, refusal)
+	if s3store.ErrorCode(refusal) == "AccessDenied" { // S3 does not tell this cause from others
+		return fmt.Errorf("%w (a Requester Pays bucket needs AWS_REQUEST_PAYER=requester)", err)
 	}
 	return err
-}
-
-// regionNamedBy returns the region of the bucket if the server has named it in a refusal.
-func regionNamedBy(err error) string {
-	if answer, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && answer.Response != nil && answer.Response.Response != nil {
-		return answer.Response.Header.Get("X-Amz-Bucket-Region")
-	}
-	return ""
-}
-
-func errorCode(err error) string {
-	var api interface{ ErrorCode() string }
-	if errors.As(err, &api) {
-		return api.ErrorCode()
-	}
-	return ""
 }

@@ -19,6 +19,10 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/encoding/httpbinding"
+
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/retryafter"
 )
 
 // emptySHA256 is the hash of a request without a body.
@@ -55,7 +59,7 @@ func newDirectGetter(api *s3.Client, sent *http.Request, key string) *directGett
 		bucketURL: url.URL{Scheme: sent.URL.Scheme, Host: sent.URL.Host, Path: strings.TrimSuffix(sent.URL.Path, key), RawPath: escaped},
 	}
 	g.host = cmp.Or(sent.Host, sent.URL.Host)
-	for _, name := range [...]string{"User-Agent", checksumMode} {
+	for _, name := range [...]string{"User-Agent", "X-Amz-Request-Payer", checksumMode} {
 		if value := sent.Header.Get(name); value != "" {
 			g.header.Set(name, value)
 		}
@@ -100,6 +104,7 @@ func (g *directGetter) get(ctx context.Context, key string, o Object) io.ReadClo
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusNotFound && answer.StatusCode != http.StatusPreconditionFailed { // those concern one object
 		g.failed.Store(new(time.Now()))
+		_ = clock.Sleep(ctx, retryafter.Parse(answer.Header, time.Now(), s3store.MaxPause)) // the next request fails too if ctx has ended
 	}
 	return nil
 }
@@ -152,6 +157,6 @@ func (g *directGetter) send(ctx context.Context, key, etag string, byETag bool) 
 			return nil, err
 		}
 	}
-	request.Header.Set("Accept-Encoding", "identity") // not signed: see s3store.AdaptToEndpoint
+	request.Header.Set("Accept-Encoding", "identity") // not signed: proxies change it
 	return g.client.Do(request)
 }

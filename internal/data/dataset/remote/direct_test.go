@@ -113,7 +113,7 @@ func TestDirectAgainAfterAPause(t *testing.T) {
 	downloadDigits(t, 1)
 	region.Store("eu-west-1")
 	downloadDigits(t, 2)
-	g, _ := OwnClient().session.direct.byBucket.Load("data")
+	g, _ := OwnClient().direct.byBucket.Load("data")
 	g.(*directGetter).failed.Store(new(time.Now().Add(-directPause)))
 	downloadDigits(t, 3)
 	if got, want := f.senders(), "S"+"dSSS"+"Sdd"; got != want {

@@ -4,7 +4,8 @@
 // package destination.
 //
 // Credentials, region and endpoint come from where the AWS command line has them: the environment,
-// ~/.aws, the machine's role. Without any, requests are not signed, which is enough for a public bucket.
+// ~/.aws, the machine's role. Without any, or if they are denied a map's data, requests are not signed,
+// which is enough for a public bucket.
 // A URL names only a bucket and a key, so nothing in a job can send a request that is signed with this
 // process's credentials to another server. A job brings an endpoint only together with credentials of
 // its own: see [ExportCredentials] and [NewClient].

@@ -80,13 +80,9 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 	if !isSingleETag(o.ETag) {
 		return nil, fmt.Errorf("read %s: %q is not the ETag of an object", o.URL, o.ETag)
 	}
-	s, err := c.load(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", o.URL, err)
-	}
 	whole := offset == 0 && end == o.Size
 	if whole {
-		if body := s.direct.get(ctx, bucket, key, o); body != nil {
+		if body := c.direct.get(ctx, bucket, key, o); body != nil {
 			return body, nil
 		}
 	}
@@ -97,25 +93,23 @@ func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.R
 		wantRange = fmt.Sprintf("bytes %d-%d/", offset, end-1)
 	}
 	var out *s3.GetObjectOutput
-	var alone error
-	err = c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-		for again := true; again; again = c.outage.waitAfter(ctx, err) {
-			out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
-				if in.Range != nil {
-					// Some servers send the checksum of the whole object with a part of it.
-					o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
-				}
-			})
+	err = c.sendRead(WithWaitForServer(ctx), bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
+		out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
+			if in.Range != nil {
+				// Some servers send the checksum of the whole object with a part of it.
+				o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+			}
+		})
+		if err == nil && whole {
+			c.direct.learn(api, bucket, key, out)
 		}
-		if err == nil && whole && api == s.api {
-			s.direct.learn(api, bucket, key, out)
-		}
-		if err == nil {
-			s.readable.Store(bucket, key)
-		}
-		alone = s.failsAlone(ctx, err, bucket, key, inRegion)
 		return err
 	})
+	if err == nil {
+		c.readable.Store(bucket, key)
+	}
+	alone := c.failsAlone(ctx, err, bucket, key)
+	err = c.explain(ctx, "read "+o.URL, bucket, err)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return nil, fmt.Errorf("read %s: %w", o.URL, ErrVanished)

@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/s3"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/google/go-cmp/cmp"
 )
@@ -254,7 +253,7 @@ func TestServerFaultOfOneObject(t *testing.T) {
 	downloadDigits(t, 1)
 	for status, want := range map[int]error{http.StatusInternalServerError: ErrServerFault, http.StatusServiceUnavailable: nil} {
 		err := &smithyhttp.ResponseError{Response: &smithyhttp.Response{Response: &http.Response{StatusCode: status}}, Err: io.EOF}
-		if got := OwnClient().session.failsAlone(t.Context(), err, "data", "broken", func(*s3.Options) {}); !errors.Is(got, want) {
+		if got := OwnClient().failsAlone(t.Context(), err, "data", "broken"); !errors.Is(got, want) {
 			t.Errorf("status %d: %v, want %v", status, got, want)
 		}
 	}
@@ -280,7 +279,6 @@ func TestRenewedCredentialsFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		downloadDigits(t, 1)
-		OwnClient().session.loaded = time.Now().Add(-2 * reloadAfter)
 	}
 	if diff := cmp.Diff([]string{"old us-east-1", "old us-east-1", "old us-east-1", "new us-east-1"}, f.seen()); diff != "" {
 		t.Error(diff)

@@ -82,7 +82,7 @@ func TestGateway(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, key := range []string{"img/a b+c%20#?.jpg", "img/sub/猫.jpg", "img/x[1].txt", "odd/{a,b}1"} {
-			body := OwnClient().session.direct.get(t.Context(), "data", key, one(key))
+			body := OwnClient().direct.get(t.Context(), "data", key, one(key))
 			if body == nil {
 				t.Fatalf("%s was refused", key)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -58,7 +59,7 @@ func List(ctx context.Context, pattern string) ([]Object, error) {
 	}
 	// Directory buckets, and servers on a file system, list in another order.
 	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Key, b.Key) })
-	return objects, nil
+	return slices.CompactFunc(objects, func(a, b Object) bool { return a.Key == b.Key }), nil
 }
 
 func folderError(url string) error {
@@ -69,8 +70,8 @@ func folderError(url string) error {
 // findKey finds one object without listing, which a public bucket may not allow.
 func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, error) {
 	o := Object{URL: scheme + bucket + "/" + key, Key: key}
-	headErr := c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
-		out, err := api.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key}, inRegion)
+	headErr := c.callToFind(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
+		out, err := s3store.HeadObject(ctx, api, bucket, key, inRegion)
 		if err == nil {
 			o.ETag, o.Size, o.Modified = unquoteETag(aws.ToString(out.ETag)), aws.ToInt64(out.ContentLength), aws.ToTime(out.LastModified)
 		}
@@ -83,14 +84,14 @@ func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, erro
 	if !missing && !errors.Is(headErr, objstore.ErrDenied) {
 		return nil, headErr
 	}
-	// The answer to HEAD has no body, so it does not say what is missing or wrong.
+	// The answer to HEAD has no body, so it does not say what is missing.
 	folder := false
 	err := listPrefix(ctx, c, bucket, key+"/", false, func(Object) bool {
 		folder = true
 		return false
 	})
 	switch {
-	case err != nil && (!missing || errors.Is(err, objstore.ErrNoBucket)):
+	case errors.Is(err, objstore.ErrNoBucket):
 		return nil, err
 	case folder:
 		return nil, folderError(o.URL)
@@ -113,7 +114,7 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 	}
 	var objects, withBraces []Object
 	var other string // a key that does not match
-	err = listPrefix(ctx, c, bucket, p.prefix, p.flat, func(o Object) bool {
+	err = listScopes(ctx, c, bucket, p.scopes, func(o Object) bool {
 		switch expanded, verbatim := p.match(o.Key); {
 		case o.Key == text:
 			objects, withBraces = []Object{o}, nil
@@ -143,15 +144,31 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 		return nil, fmt.Errorf("more than %d objects match", maxObjects)
 	case len(objects) > 0:
 		return objects, nil
-	case other == "" && p.flat:
+	case other == "" && p.scopes[0].flat:
 		// It only improves the message.
-		_ = listPrefix(ctx, c, bucket, p.prefix, false, func(o Object) bool {
+		_ = listPrefix(ctx, c, bucket, p.scopes[0].prefix, false, func(o Object) bool {
 			other = o.Key
 			return strings.HasSuffix(other, "/")
 		})
 	}
 	if other == "" {
-		return nil, fmt.Errorf("%w: bucket %s has no key that begins with %q", ErrNoMatch, bucket, p.prefix)
+		return nil, fmt.Errorf("%w: bucket %s has no key that begins with %q", ErrNoMatch, bucket, p.scopes[0].prefix)
 	}
 	return nil, fmt.Errorf("%w; bucket %s has keys such as %q", ErrNoMatch, bucket, other)
+}
+
+// listScopes is listPrefix for several scopes side by side. What lies between them may be huge, or closed to the user.
+func listScopes(ctx context.Context, c *Client, bucket string, scopes []scope, yield func(Object) bool) error {
+	return listSideBySide(ctx, scopes, yield, func(ctx context.Context, s scope, yield func(Object) bool) error {
+		err := listPrefix(ctx, c, bucket, s.prefix, s.flat, yield)
+		if errors.Is(err, objstore.ErrDenied) && s.exact { // one key needs no permission to list
+			var objects []Object
+			objects, err = findKey(ctx, c, bucket, s.prefix)
+			yieldAll(objects, yield)
+		}
+		if s.verbatim && (s.exact || errors.Is(err, objstore.ErrDenied)) {
+			return nil
+		}
+		return err
+	})
 }

@@ -91,26 +91,30 @@ func (l lister) listFolders(ctx context.Context, top listPage, yielded []Object,
 	for _, o := range yielded {
 		known[o.Key] = true
 	}
-	var mu sync.Mutex
-	wanted := true
-	yieldNew := func(o Object) bool {
-		mu.Lock()
-		defer mu.Unlock()
-		wanted = wanted && (known[o.Key] || yield(o))
-		return wanted
-	}
+	yieldNew := func(o Object) bool { return known[o.Key] || yield(o) }
 	if !yieldAll(top.objects, yieldNew) {
 		return nil
 	}
+	return listSideBySide(ctx, top.folders, yieldNew, func(ctx context.Context, folder string, yield func(Object) bool) error {
+		return l.listPages(ctx, folder, false, "", yield)
+	})
+}
+
+// listSideBySide calls list for all parts of a bucket, and yield for one object at a time until it returns false.
+func listSideBySide[Part any](ctx context.Context, parts []Part, yield func(Object) bool, list func(context.Context, Part, func(Object) bool) error) error {
+	var mu sync.Mutex
+	wanted := true
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxListings)
-	for _, folder := range top.folders {
+	for _, part := range parts {
 		group.Go(func() (err error) {
-			listErr := l.listPages(ctx, folder, false, "", func(o Object) bool {
-				if !yieldNew(o) {
+			listErr := list(ctx, part, func(o Object) bool {
+				mu.Lock()
+				defer mu.Unlock()
+				if wanted = wanted && yield(o); !wanted {
 					err = errEnough
 				}
-				return err == nil
+				return wanted
 			})
 			return errors.Join(listErr, err)
 		})
@@ -152,10 +156,10 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addListedDateRemover), s3store.RequireWholeListing)
 		return err
 	}
-	err := l.client.call(ctx, where, l.bucket, list)
+	err := l.client.callToFind(ctx, where, l.bucket, list)
 	if err == nil && hasAmbiguousKeys(out) {
 		in.EncodingType = ""
-		err = l.client.call(ctx, where, l.bucket, list)
+		err = l.client.callToFind(ctx, where, l.bucket, list)
 	}
 	if err != nil {
 		return listPage{}, err

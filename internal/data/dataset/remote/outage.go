@@ -4,7 +4,6 @@ package remote
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 )
 
 const (
@@ -78,16 +79,12 @@ func (o *outage) recordAnswer(err error) (goesOn, began bool) {
 	return o.hasWorked && time.Since(o.since) < maxOutage, began
 }
 
-// isServerAway reports whether nothing has answered, or only a proxy in front of the server.
+// isServerAway reports whether nothing has answered, only a proxy in front of the server, or a server that stays busy.
 func isServerAway(err error) bool {
 	if _, ok := errors.AsType[*url.Error](err); ok {
-		return !isUntrusted(err)
+		return !s3store.IsUntrusted(err)
 	}
 	answer, ok := errors.AsType[*smithyhttp.ResponseError](err)
-	return ok && answer.HTTPStatusCode() >= http.StatusBadGateway && answer.HTTPStatusCode() <= http.StatusGatewayTimeout
-}
-
-func isUntrusted(err error) bool {
-	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
-	return ok
+	return ok && (answer.HTTPStatusCode() == http.StatusTooManyRequests ||
+		answer.HTTPStatusCode() >= http.StatusBadGateway && answer.HTTPStatusCode() <= http.StatusGatewayTimeout)
 }

@@ -16,7 +16,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
@@ -55,11 +54,11 @@ func TestHowLongAnOutageIsWaitedFor(t *testing.T) {
 // stopRetries makes the SDK give up at once.
 func stopRetries(t *testing.T) {
 	t.Helper()
-	s, err := OwnClient().load(t.Context())
+	s, err := OwnClient().server.Session(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.api = s3.New(s.api.Options(), func(o *s3.Options) { o.Retryer = aws.NopRetryer{} })
+	s.API = s3.New(s.API.Options(), func(o *s3.Options) { o.RetryMaxAttempts = 1 })
 }
 
 func TestDownloadOutlastsTheSDKsRetries(t *testing.T) {

@@ -16,14 +16,34 @@ const wildcards = `*?[\{`
 // keyPattern matches keys as a glob matches paths: `*`, `?` and `[a-z]` within an element, `**` for any
 // number of elements, `{a,b}` for either. Wildcards match no leading dot.
 type keyPattern struct {
-	// prefix is what all matching keys begin with.
-	prefix string
-	// flat: no matching key has a slash after the prefix.
-	flat bool
+	// scopes hold all matching keys, and may overlap. There is at least one.
+	scopes []scope
 	// alternatives are the elements of each pattern that the braces expand to.
 	alternatives [][]string
 	// verbatim are the elements with braces as text; nil: there are no braces to expand.
 	verbatim []string
+}
+
+// scope is the part of a bucket that is listed for a pattern without braces.
+type scope struct {
+	// prefix is what all matching keys begin with.
+	prefix string
+	// flat: no matching key has a slash after the prefix.
+	flat bool
+	// exact: the prefix is the only matching key.
+	exact bool
+	// verbatim: it is only for keys with the braces as text, so the user need not be allowed to list it.
+	verbatim bool
+}
+
+func (p *keyPattern) addScope(pattern string, verbatim bool) {
+	end := strings.IndexAny(pattern+"*", `*?[\`)
+	rest := pattern[end:]
+	s := scope{prefix: pattern[:end], flat: !strings.Contains(rest, "/") && !strings.Contains(rest, "**"), exact: rest == ""}
+	if !slices.Contains(p.scopes, s) {
+		s.verbatim = verbatim
+		p.scopes = append(p.scopes, s)
+	}
 }
 
 func parsePattern(text string) (*keyPattern, error) {
@@ -31,18 +51,12 @@ func parsePattern(text string) (*keyPattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &keyPattern{prefix: text}
-	if i := strings.IndexAny(text, wildcards); i >= 0 {
-		p.prefix = text[:i]
-	}
-	rest := text[len(p.prefix):]
-	p.flat = !strings.Contains(rest, "/")
+	p := &keyPattern{}
 	for _, one := range expanded {
+		p.addScope(one, false)
 		elements := strings.Split(one, "/")
 		for i, e := range elements {
-			if e == "**" {
-				p.flat = false
-			} else if strings.Contains(e, "**") {
+			if e != "**" && strings.Contains(e, "**") {
 				return nil, errors.New("** must be a whole path element, as in **/*.jpg")
 			}
 			if elements[i], err = sharding.TranslateGlob(e); err != nil {
@@ -52,6 +66,7 @@ func parsePattern(text string) (*keyPattern, error) {
 		p.alternatives = append(p.alternatives, elements)
 	}
 	if len(expanded) > 1 {
+		p.addScope(text, true)
 		p.verbatim = strings.Split(text, "/")
 		for i, e := range p.verbatim {
 			if p.verbatim[i], err = sharding.TranslateGlob(e); err != nil {

@@ -20,7 +20,7 @@ func TestPattern(t *testing.T) {
 		{"d/[!a][[:digit:]]", "d/", true, "d/b1", "d/a1|d/bb"},
 		{"**", "", false, "a|a/b", ".a"},
 		{"d/part-[0-9]?.{csv,tsv}", "d/part-", true, "d/part-01.csv|d/part-1x.tsv", "d/part-x1.csv|d/part-01.txt"},
-		{"{a,b/c}/*", "", false, "a/1|b/c/1", "b/1"},
+		{"{a,b/c}/*", "a/", true, "a/1|b/c/1", "b/1"},
 		{"a/../.*", "a/../.", true, "a/../.x", ".x"},
 		{`a\*b*`, "a", true, "a*b|a*bc", "axb"},
 		{strings.Repeat("**/a/", 30) + "b", "", false, strings.Repeat("a/", 60) + "b", strings.Repeat("a/", 60) + "c"},
@@ -29,8 +29,8 @@ func TestPattern(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", tt.pattern, err)
 		}
-		if p.prefix != tt.prefix || p.flat != tt.flat {
-			t.Errorf("%s: prefix %q, flat %v; want %q, %v", tt.pattern, p.prefix, p.flat, tt.prefix, tt.flat)
+		if s := p.scopes[0]; s.prefix != tt.prefix || s.flat != tt.flat {
+			t.Errorf("%s: prefix %q, flat %v; want %q, %v", tt.pattern, s.prefix, s.flat, tt.prefix, tt.flat)
 		}
 		for keys, want := range map[string]bool{tt.yes: true, tt.no: false} {
 			for key := range strings.SplitSeq(keys, "|") {

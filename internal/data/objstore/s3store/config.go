@@ -27,8 +27,8 @@ type Config struct {
 	Endpoint string
 	// Region is empty for that of the environment.
 	Region string
-	// PathStyle puts the bucket into the path and not into the server's name.
-	PathStyle bool
+	// AddressingStyle is path or virtual; empty for that of the profile.
+	AddressingStyle string
 	// Credentials are nil for those of the environment.
 	Credentials aws.CredentialsProvider
 	// Stall is how long a connection may make no progress. Default: 20 s.
@@ -41,8 +41,7 @@ const example = "s3://bucket/prefix?region=eu-central-1"
 var bucketName = lazyregexp.New(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
 // ParseURL reads s3://BUCKET/PREFIX, with endpoint=URL, region=NAME and path_style=BOOL as
-// a query. With an endpoint the bucket is in the path unless the URL says otherwise: few
-// servers other than AWS have a name for every bucket.
+// a query.
 func ParseURL(text string) (Config, error) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -90,12 +89,16 @@ func (c *Config) parseQuery(query url.Values) error {
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
 			return fmt.Errorf("the endpoint of bucket %s is not a server URL such as endpoint=https://s3.example.org:9000", c.Bucket)
 		}
-		c.Endpoint, c.PathStyle = text, true
+		c.Endpoint = text
 	}
 	if text := query.Get("path_style"); text != "" {
-		var err error
-		if c.PathStyle, err = strconv.ParseBool(text); err != nil {
+		inPath, err := strconv.ParseBool(text)
+		if err != nil {
 			return fmt.Errorf("path_style of bucket %s is true or false, and not %q", c.Bucket, text)
+		}
+		c.AddressingStyle = "virtual"
+		if inPath {
+			c.AddressingStyle = "path"
 		}
 	}
 	return nil

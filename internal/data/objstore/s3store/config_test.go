@@ -23,9 +23,9 @@ func TestParseURL(t *testing.T) {
 		"s3://bucket":                                           {Bucket: "bucket"},
 		"s3://bucket/":                                          {Bucket: "bucket"},
 		"s3://my.bucket/a/b/?region=eu-1":                       {Bucket: "my.bucket", Prefix: "a/b", Region: "eu-1"},
-		"s3://bucket?path_style=true":                           {Bucket: "bucket", PathStyle: true},
-		"s3://bucket?endpoint=http://h:9/x":                     {Bucket: "bucket", Endpoint: "http://h:9/x", PathStyle: true},
-		"s3://bucket?endpoint=https%3A%2F%2Fh&path_style=false": {Bucket: "bucket", Endpoint: "https://h"},
+		"s3://bucket?path_style=true":                           {Bucket: "bucket", AddressingStyle: "path"},
+		"s3://bucket?endpoint=http://h:9/x":                     {Bucket: "bucket", Endpoint: "http://h:9/x"},
+		"s3://bucket?endpoint=https%3A%2F%2Fh&path_style=false": {Bucket: "bucket", Endpoint: "https://h", AddressingStyle: "virtual"},
 	}
 	for text, want := range good {
 		got, err := ParseURL(text)
@@ -70,9 +70,6 @@ func TestEnvironment(t *testing.T) {
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_WEB_IDENTITY_TOKEN_FILE"} {
 		t.Setenv(name, "")
-	}
-	if _, err := Open(t.Context(), Config{Bucket: "bucket"}); err == nil || !strings.Contains(err.Error(), "AWS_REGION") {
-		t.Errorf("without a region: %v", err)
 	}
 	if _, err := Open(t.Context(), Config{Bucket: "bucket", Region: "eu-1"}); !errors.Is(err, objstore.ErrDenied) {
 		t.Errorf("without credentials: %v", err)

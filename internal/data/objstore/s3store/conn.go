@@ -3,7 +3,9 @@
 package s3store
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"time"
@@ -40,13 +42,19 @@ func (c stallConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// newHTTPClient returns the SDK's client with connections that time out on a stall.
-func newHTTPClient(stall time.Duration) *awshttp.BuildableClient {
+// newHTTPClient returns the SDK's client with connections that time out on a stall. It trusts moreCAs, in PEM,
+// beside those of the system.
+func newHTTPClient(stall time.Duration, moreCAs []byte) *awshttp.BuildableClient {
 	if stall == 0 {
 		stall = defaultStall
 	}
 	return awshttp.NewBuildableClient().WithReadTimeout(0).WithTransportOptions(func(t *http.Transport) {
 		dialer := &net.Dialer{Timeout: min(stall, 10*time.Second), KeepAlive: 15 * time.Second}
+		if len(moreCAs) > 0 {
+			system, _ := x509.SystemCertPool() // nil if there is none
+			t.TLSClientConfig.RootCAs = cmp.Or(system, x509.NewCertPool())
+			t.TLSClientConfig.RootCAs.AppendCertsFromPEM(moreCAs)
+		}
 		t.MaxIdleConnsPerHost = idleConns
 		t.ReadBufferSize = 32 << 10 // a small object comes with its header, in one read and then one write
 		t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -3,6 +3,8 @@
 package s3store
 
 import (
+	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,6 +24,7 @@ var kinds = map[string]error{
 	"AccessDenied":                    objstore.ErrDenied,
 	"AuthorizationHeaderMalformed":    objstore.ErrDenied,
 	"ExpiredToken":                    objstore.ErrDenied,
+	"TokenRefreshRequired":            objstore.ErrDenied,
 	"InvalidToken":                    objstore.ErrDenied,
 	"InvalidAccessKeyId":              objstore.ErrDenied,
 	"XAdminUserNotFound":              objstore.ErrDenied, // an unknown key in versitygw, with status 404
@@ -60,9 +63,28 @@ func httpStatus(err error) int {
 	return 0
 }
 
-// WrapError shortens an error of the SDK, puts where before it, and wraps the error of package objstore
+// ErrorCode is that of the server's answer, such as NoSuchKey; empty when there was none.
+func ErrorCode(err error) string {
+	if api, ok := errors.AsType[smithy.APIError](err); ok {
+		return api.ErrorCode()
+	}
+	return ""
+}
+
+func kindOf(err error) error { return cmp.Or(kinds[ErrorCode(err)], statuses[httpStatus(err)]) }
+
+// IsDenied reports whether an error of the SDK stands for objstore.ErrDenied.
+func IsDenied(err error) bool { return err != nil && errors.Is(kindOf(err), objstore.ErrDenied) }
+
+// IsUntrusted reports whether the server's certificate was refused.
+func IsUntrusted(err error) bool {
+	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	return ok
+}
+
+// wrapError shortens an error of the SDK, puts where before it, and wraps the error of package objstore
 // that stands for the server's answer.
-func WrapError(where string, err error) error {
+func wrapError(where string, err error) error {
 	var api smithy.APIError
 	if !errors.As(err, &api) {
 		return fmt.Errorf("%s: %w", where, err)
@@ -77,10 +99,7 @@ func WrapError(where string, err error) error {
 	if errors.As(err, &answer) && answer.ServiceRequestID() != "" {
 		text += ", request " + answer.ServiceRequestID()
 	}
-	kind := kinds[api.ErrorCode()]
-	if kind == nil {
-		kind = statuses[httpStatus(err)]
-	}
+	kind := kindOf(err)
 	if kind == nil {
 		return fmt.Errorf("%s: %s", where, text)
 	}

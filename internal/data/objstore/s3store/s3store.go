@@ -19,13 +19,9 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
-	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
@@ -34,20 +30,18 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
-const (
-	attempts   = 5
-	maxBackoff = 5 * time.Second
-	// maxPut is what S3 takes in one request.
-	maxPut = 5 << 30
-)
+// maxPut is what S3 takes in one request.
+const maxPut = 5 << 30
 
 // Store is a bucket, or what is below a prefix in one.
 type Store struct {
-	client *s3.Client
+	client *Client
 	bucket string
 	prefix string // empty, or with a slash at its end
 	// tls: the connection protects the body, so its SHA-256 need not be signed.
 	tls bool
+	// noChecksum: the profile says that the server takes none with an object.
+	noChecksum bool
 	// noBatchDelete: the server does not delete several objects in one request.
 	noBatchDelete atomic.Bool
 }
@@ -55,69 +49,38 @@ type Store struct {
 // Open finds credentials, and refuses directory buckets and Google Cloud Storage. It does not ask the
 // server anything: see objstore.Probe.
 func Open(ctx context.Context, c Config) (*Store, error) {
-	options := LoadOptions(c.Stall)
-	if c.Region != "" {
-		options = append(options, config.WithRegion(c.Region))
-	}
-	if c.Endpoint != "" {
-		// Most other servers take this for "no region".
-		options = append(options, config.WithDefaultRegion("us-east-1"))
-	}
-	if c.Credentials != nil {
-		options = append(options, config.WithCredentialsProvider(c.Credentials))
-	}
-	loaded, err := config.LoadDefaultConfig(ctx, options...)
-	if err != nil {
-		return nil, fmt.Errorf("configure access to bucket %s: %w", c.Bucket, err)
-	}
-	s := &Store{bucket: c.Bucket}
+	s := &Store{bucket: c.Bucket, client: NewClient(func(ctx context.Context, refused *Session) (*Session, error) {
+		session, err := NewSession(ctx, c, nil)
+		if err == nil && refused != nil && session.Settings.Endpoint != refused.Settings.Endpoint {
+			return refused, nil // a store stays where its objects are
+		}
+		return session, err
+	})}
 	if c.Prefix != "" {
 		s.prefix = c.Prefix + "/"
 	}
-	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) {
-		if c.Endpoint != "" {
-			// Not config.WithBaseEndpoint, which holds for all services (config v1.33.13, load_options.go):
-			// the server would get the requests to STS and SSO, with their tokens.
-			o.BaseEndpoint = &c.Endpoint
-		}
-		// The environment may name an endpoint, too.
-		o.UsePathStyle = c.PathStyle || c.Endpoint == "" && o.BaseEndpoint != nil
-		// It would be a line on stderr for every range.
-		o.DisableLogOutputChecksumValidationSkipped = true
-		s.tls = !strings.HasPrefix(aws.ToString(o.BaseEndpoint), "http:")
-	}, AdaptToEndpoint)
-	if err := checkUsableAsStore(c.Bucket, aws.ToString(s.client.Options().BaseEndpoint)); err != nil {
+	session, err := s.client.Session(ctx)
+	if err == nil {
+		err = checkUsableAsStore(c.Bucket, session.Settings.Endpoint)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("open bucket %s: %w", c.Bucket, err)
 	}
-	if loaded.Region == "" {
-		return nil, fmt.Errorf("the region of bucket %s is not known: set region= in its URL, or AWS_REGION", c.Bucket)
+	if !session.Signed() && session.Settings.Endpoint == "" { // a private server may need none
+		return nil, fmt.Errorf("open bucket %s: %w: %s", c.Bucket, objstore.ErrDenied, session.credentials)
 	}
-	if _, err := loaded.Credentials.Retrieve(ctx); err != nil {
-		return nil, fmt.Errorf("open bucket %s: %w: no credentials (%w)", c.Bucket, objstore.ErrDenied, err)
-	}
+	s.tls = !strings.HasPrefix(session.Settings.Endpoint, "http:")
+	s.noChecksum = session.API.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenRequired
 	return s, nil
 }
 
-// LoadOptions give a client of the SDK the retries and timeouts of a Store. For stall see Config.
-func LoadOptions(stall time.Duration) []func(*config.LoadOptions) error {
-	return []func(*config.LoadOptions) error{
-		config.WithHTTPClient(newHTTPClient(stall)),
-		config.WithRetryer(newRetryer),
-	}
-}
-
-// newRetryer tries often enough to outlast a restart, and a conflict: S3 answers 409 when
-// two conditional writes meet, and wants the loser to ask again.
-func newRetryer() aws.Retryer {
-	return retry.NewStandard(func(o *retry.StandardOptions) {
-		o.MaxAttempts, o.MaxBackoff = attempts, maxBackoff
-		// The SDK's budget for all calls together is spent in a second by a hundred
-		// transfers when a server restarts, and all others would fail at their first error.
-		o.RateLimiter = ratelimit.None
-		o.Retryables = append(o.Retryables, retry.RetryableErrorCode{Codes: map[string]struct{}{
-			"ConditionalRequestConflict": {}, "OperationAborted": {},
-		}})
+// sendOperation sends a method of the SDK's client, such as (*s3.Client).GetObject, to the store's bucket.
+func sendOperation[In, Out any](ctx context.Context, s *Store, operation func(*s3.Client, context.Context, In, ...func(*s3.Options)) (Out, error), in In, options ...func(*s3.Options)) (out Out, err error) {
+	err = s.client.Send(ctx, s.bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
+		out, err = operation(api, ctx, in, append(options, inRegion)...)
+		return err
 	})
+	return out, err
 }
 
 // Put implements objstore.Store.
@@ -135,6 +98,9 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	in := &s3.PutObjectInput{
 		Bucket: &s.bucket, Key: aws.String(s.prefix + key), Body: body, ContentLength: &size, ChecksumCRC32C: &sum,
 	}
+	if s.noChecksum {
+		in.ChecksumCRC32C = nil
+	}
 	if cond.Absent {
 		in.IfNoneMatch = aws.String("*")
 	}
@@ -145,7 +111,13 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	if b, ok := body.(objstore.Digested); ok && !s.tls {
 		sign = withPayloadHash(b.SHA256)
 	}
-	out, err := s.client.PutObject(ctx, in, sign)
+	var out *s3.PutObjectOutput
+	err = s.client.Send(ctx, s.bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
+		if _, err = body.Seek(0, io.SeekStart); err == nil {
+			out, err = api.PutObject(ctx, in, sign, inRegion)
+		}
+		return err
+	})
 	if err != nil {
 		err = s.wrapError("put", key, err)
 		if cond.Tag != "" && errors.Is(err, objstore.ErrNotFound) {
@@ -156,7 +128,7 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	return objstore.Object{Key: key, Size: size, Tag: aws.ToString(out.ETag)}, nil
 }
 
-// sizeAndChecksum computes a body's size and base64 CRC32C, and rewinds it. Otherwise the SDK would send the
+// sizeAndChecksum computes a body's size and base64 CRC32C. Otherwise the SDK would send the
 // checksum as a trailer, in an encoding that some compatible servers do not support.
 func sizeAndChecksum(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
 	if _, err := body.Seek(0, io.SeekStart); err != nil {
@@ -165,9 +137,6 @@ func sizeAndChecksum(ctx context.Context, body io.ReadSeeker) (int64, string, er
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	size, err := io.Copy(sum, body)
 	if err != nil {
-		return 0, "", err
-	}
-	if _, err := body.Seek(0, io.SeekStart); err != nil {
 		return 0, "", err
 	}
 	return size, base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum.Sum32())), ctx.Err()
@@ -201,15 +170,14 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 			yield(objstore.Object{}, err)
 			return
 		}
-		pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{
-			Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), EncodingType: types.EncodingTypeUrl,
-		})
-		for pages.HasMorePages() {
-			page, err := pages.NextPage(ctx, RequireWholeListing)
+		in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), EncodingType: types.EncodingTypeUrl}
+		for more := true; more; {
+			page, err := sendOperation(ctx, s, (*s3.Client).ListObjectsV2, in, RequireWholeListing)
 			if err != nil {
 				yield(objstore.Object{}, s.wrapError("list", prefix, err))
 				return
 			}
+			more, in.ContinuationToken = aws.ToBool(page.IsTruncated), page.NextContinuationToken
 			for _, o := range page.Contents {
 				key, err := ListedKey(page, o)
 				if key = strings.TrimPrefix(key, s.prefix); err != nil || objstore.CheckKey(key) != nil {
@@ -249,7 +217,11 @@ func (s *Store) Get(ctx context.Context, key string, offset, n int64) (io.ReadCl
 
 // getEmptyRange serves a zero-length range, which S3 cannot express, with a HEAD request.
 func (s *Store) getEmptyRange(ctx context.Context, key string) (io.ReadCloser, objstore.Object, error) {
-	out, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
+	var out *s3.HeadObjectOutput
+	err := s.client.Send(ctx, s.bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
+		out, err = HeadObject(ctx, api, s.bucket, s.prefix+key, inRegion)
+		return err
+	})
 	if err != nil {
 		return nil, objstore.Object{}, s.wrapError("get", key, err)
 	}
@@ -270,7 +242,7 @@ func (s *Store) getRange(ctx context.Context, key string, offset, n int64, tag s
 	case offset > 0:
 		in.Range = aws.String(fmt.Sprintf("bytes=%d-", offset))
 	}
-	out, err := s.client.GetObject(ctx, in, func(o *s3.Options) {
+	out, err := sendOperation(ctx, s, (*s3.Client).GetObject, in, func(o *s3.Options) {
 		if in.Range != nil {
 			// Some servers send the checksum of the whole object with a part of it.
 			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -334,7 +306,7 @@ func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 	for i, key := range keys {
 		objects[i].Key = aws.String(s.prefix + key)
 	}
-	out, err := s.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+	out, err := sendOperation(ctx, s, (*s3.Client).DeleteObjects, &s3.DeleteObjectsInput{
 		Bucket: &s.bucket, Delete: &types.Delete{Objects: objects, Quiet: aws.Bool(true)},
 	})
 	if err != nil {
@@ -359,7 +331,7 @@ func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 
 func (s *Store) deleteEach(ctx context.Context, keys []string) error {
 	for _, key := range keys {
-		_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
+		_, err := sendOperation(ctx, s, (*s3.Client).DeleteObject, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
 		if err == nil {
 			continue
 		}
@@ -372,5 +344,5 @@ func (s *Store) deleteEach(ctx context.Context, keys []string) error {
 
 // wrapError wraps an error with the operation, the object and the kind of error.
 func (s *Store) wrapError(op, key string, err error) error {
-	return WrapError(fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key), err)
+	return s.client.Explain(fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key), s.bucket, err)
 }

@@ -49,13 +49,13 @@ func ListedKey(page *s3.ListObjectsV2Output, o types.Object) (string, error) {
 	return url.QueryUnescape(aws.ToString(o.Key)) // S3 writes a space as +
 }
 
-// AdaptToEndpoint is an option for a client of the SDK. If the client has an endpoint of its own, it
+// adaptToEndpoint is an option for a client of the SDK. If the client has an endpoint of its own, it
 // leaves out two habits of the SDK that the AWS command line does not have, and so not all servers expect:
 //
 //   - Accept-Encoding is not signed. Google's front end and other proxies change that header, and the
 //     answer is SignatureDoesNotMatch (aws/aws-sdk-go-v2 issue 1816).
 //   - The query has no x-id, which is not part of S3's API. Some servers refuse it (rclone issue 8373).
-func AdaptToEndpoint(o *s3.Options) {
+func adaptToEndpoint(o *s3.Options) {
 	if o.BaseEndpoint == nil {
 		return
 	}
