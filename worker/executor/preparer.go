@@ -319,6 +319,7 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 	}
 	prep.program = p.cfg.RemoteShell
 	prep.env = nil // the variables with placeholders: it has no point
+	prep.baseEnv = addProxyVariables(prep.baseEnv, os.Environ())
 	if p.cfg.Sandbox == nil {
 		return nil
 	}
@@ -336,6 +337,19 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 		prep.program = filepath.Join(p.shellDir, remoteShellName)
 	}
 	return p.shellErr
+}
+
+// addProxyVariables lets a companion reach S3 as its node does, unless the job names a proxy. One with a password
+// is a credential of the node, and is left out.
+func addProxyVariables(env, ofNode []string) []string {
+	isProxy := func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(variable), "=")
+		return name == "HTTP_PROXY" || name == "HTTPS_PROXY" || name == "NO_PROXY"
+	}
+	if slices.ContainsFunc(env, isProxy) {
+		return env
+	}
+	return append(env, slices.DeleteFunc(ofNode, func(v string) bool { return !isProxy(v) || strings.Contains(v, "@") })...)
 }
 
 // prepareGroups prepares the node groups of a multi-node job.
