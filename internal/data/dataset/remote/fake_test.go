@@ -57,6 +57,7 @@ func startFake(t *testing.T, handler http.HandlerFunc) *fake {
 		"AWS_ENDPOINT_URL": f.url, "AWS_ENDPOINT_URL_S3": f.url, "AWS_REGION": "", "AWS_DEFAULT_REGION": "", "AWS_PROFILE": "",
 		"AWS_ACCESS_KEY_ID": "own", "AWS_SECRET_ACCESS_KEY": "made up", "AWS_SESSION_TOKEN": "",
 		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_CA_BUNDLE": "", "REQUESTS_CA_BUNDLE": "", "AWS_REQUEST_PAYER": "",
 		"AWS_TEST": t.Name(), // the port may have been that of an earlier test, whose client is kept
 	} {
 		t.Setenv(name, value)
