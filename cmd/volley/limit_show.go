@@ -26,7 +26,7 @@ func newLimitShowCommand(a *app) *cobra.Command {
 next permit, who waits for or holds permits, and today's usage per user and job.
 
   refusals  responses in which the server reported too many requests (429, 503).
-            The server can also ask for a pause.
+            The last one is quoted. The server can also ask for a pause.
   late      permits that were used after their validity. Each window has room for
             a few.
   pace      the current fraction of the rates: lower after refusals, or what an
@@ -114,6 +114,9 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 		return err
 	}
 	text := strings.TrimLeft(b.String(), "\n")
+	if reason := l.GetLastRefusal().GetReason(); reason != "" { // the table would cut it
+		text += "\nlast refusal: " + render.Clean(reason) + "\n"
+	}
 	if len(l.GetClients()) > 0 {
 		b.Reset()
 		if err := p.writeClients(&b, l.GetClients()); err != nil {
@@ -179,7 +182,7 @@ func nextPermit(l *volleyv1.LimitInfo, now time.Time) string {
 	case l.GetLimit().GetPaused():
 		return "none: it is paused until `volley limit resume " + l.GetLimit().GetName() + "`"
 	case l.GetHoldMs() > 0:
-		return ms(max(l.GetHoldMs(), l.GetNextMs())) + ": the server has asked for a pause"
+		return ms(max(l.GetHoldMs(), l.GetNextMs())) + ": " + render.PauseCause(l)
 	case l.GetLimit().GetShadow():
 		return "now"
 	case l.GetLimit().GetKeyed():

@@ -377,7 +377,7 @@ func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.
 	var worst *volleyv1.LimitInfo
 	var worstQuantity uint32
 	for _, u := range uses {
-		l := e.permits.LimitInfo(ctx, u.GetName())
+		l := readLimitInfo(ctx, e.engine, e.permits, u.GetName())
 		if l.GetLimit() == nil || !waitsFor(l, job) {
 			continue
 		}
@@ -404,7 +404,7 @@ func (e *explainer) requestWait(ctx context.Context, job string, limits []string
 	}
 	var worst, slow *volleyv1.LimitInfo
 	for _, name := range limits {
-		l := e.permits.LimitInfo(ctx, name)
+		l := readLimitInfo(ctx, e.engine, e.permits, name)
 		switch {
 		case l.GetLimit() == nil:
 		case waitsFor(l, job):
@@ -419,10 +419,10 @@ func (e *explainer) requestWait(ctx context.Context, job string, limits []string
 	case worst != nil:
 		w := describeWait(worst, 1, time.Now())
 		w.What = "its requests wait for " + w.What
-		w.Long = waitMS(worst, 1) >= longWait.Milliseconds()
+		w.Long = waitMS(worst, 1) >= longWait.Milliseconds() || worst.GetHoldMs() > 0 && worst.GetLastRefusal().GetBackoff() // waiting may not help
 		return w
 	case slow != nil:
-		return &scheduler.LimitWait{What: "limit " + slow.GetLimit().GetName() + " " + describePace(slow), Remedy: paceRemedy(slow)}
+		return &scheduler.LimitWait{What: "limit " + slow.GetLimit().GetName() + " " + describePace(slow) + quoteRecentRefusal(slow, time.Now()), Remedy: paceRemedy(slow)}
 	}
 	return nil
 }
@@ -495,7 +495,7 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 	case lacksSlots(l, quantity):
 		w.What += ": " + describeSlots(l, quantity) + ", " + waiting
 	case l.GetHoldMs() > 0:
-		w.What += fmt.Sprintf(": the server has asked for a pause, which ends %s, %s", ms(l.GetHoldMs()), waiting)
+		w.What += fmt.Sprintf(": %s, which ends %s, %s", render.PauseCause(l), ms(l.GetHoldMs()), waiting)
 		w.Remedy = fmt.Sprintf("if that is a mistake, end it with `volley limit resume %s`", name)
 	default:
 		if i := tightestRate(l); i >= 0 {
@@ -518,7 +518,17 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 			w.Remedy = paceRemedy(l)
 		}
 	}
+	w.What += quoteRecentRefusal(l, now)
 	return w
+}
+
+// quoteRecentRefusal returns a clause with the server's words, if they may still be why requests wait.
+func quoteRecentRefusal(l *volleyv1.LimitInfo, now time.Time) string {
+	reason := l.GetLastRefusal().GetReason()
+	if reason == "" || l.GetHoldMs() == 0 && now.Sub(time.UnixMilli(l.GetRefusedAtMs())) > 2*time.Minute {
+		return ""
+	}
+	return fmt.Sprintf("; the server said %q", reason)
 }
 
 // tightestRate returns the index of the most used rate, or -1 if there is none.

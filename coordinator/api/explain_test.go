@@ -129,6 +129,9 @@ func TestExplainLimits(t *testing.T) {
 	spent := info(hub, func(i *volleyv1.LimitInfo) { i.Used, i.NextMs = []uint64{6, 5000}, 7_200_000 })
 	check("running", "polite:0", knownPermits{}, none, "is running /")
 	check("requests", "polite:0", knownPermits{"hub": spent}, limit, "is running; its requests wait for limit hub: tokens=5000/calendar-day is used up, 42 permits waiting, next in 2h00m, at ")
+	check("refused", "polite:0", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) {
+		i.HoldMs, i.LastRefusal = 2000, &volleyv1.UpstreamRefusal{Reason: "429: no credit\x1b", Backoff: true}
+	})}, limit, `without a retry time has caused a pause, which ends in 2s, 42 permits waiting; the server said "429: no credit\x1b"`)
 	check("slowed", "polite:0", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) {
 		i.PaceMilli, i.Refusals, i.Clients = 490, 3, []*volleyv1.LimitClient{{JobId: "1", Granted: 9}}
 	})}, none, "is running; limit hub runs at 49% of its rates, because the server has refused 3 requests / it speeds up")

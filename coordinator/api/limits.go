@@ -160,7 +160,7 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 	for _, l := range limits {
 		var info *volleyv1.LimitInfo
 		if s.permits != nil {
-			info = s.permits.LimitInfo(ctx, l.Limit.GetName())
+			info = readLimitInfo(ctx, s.engine, s.permits, l.Limit.GetName())
 		}
 		if info == nil {
 			info = &volleyv1.LimitInfo{}
@@ -169,6 +169,23 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 		out.Limits = append(out.Limits, info)
 	}
 	return out, nil
+}
+
+// readLimitInfo is Permits.LimitInfo as the caller may see it. A server's words may quote a request or its key, so
+// they are as private as the output of the job.
+func readLimitInfo(ctx context.Context, engine Engine, permits Permits, name string) *volleyv1.LimitInfo {
+	info, caller := permits.LimitInfo(ctx, name), request.RightsOf(ctx)
+	if refusal := info.GetLastRefusal(); refusal != nil && caller.Certified && !caller.IsOperator() {
+		mayRead := false
+		err := engine.View(ctx, func(st *state.State) {
+			j := st.Job(refusal.GetJob())
+			mayRead = j != nil && caller.AccessTo(st, j) != request.SeeJob
+		})
+		if err != nil || !mayRead {
+			refusal.Reason = ""
+		}
+	}
+	return info
 }
 
 // countJobsPerLimit counts the unfinished jobs that use each limit, for tasks

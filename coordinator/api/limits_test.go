@@ -13,8 +13,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -287,4 +289,20 @@ func TestSubmitUnderLimits(t *testing.T) {
 	ok := single("a")
 	ok.Limits = append(cost("tokens", 500), &volleyv1.LimitUse{Name: "web", Key: strings.Repeat("a", 253), SpacingMs: 3_600_000})
 	c.submit(ok)
+}
+
+func TestReasonOfARefusalIsAsPrivateAsItsJob(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	ann := pki.Identity{Role: pki.Submitter, Name: "ann"}
+	if _, err := c.api.jobs.SubmitJob(auth.WithIdentity(c.Ctx, ann), &volleyv1.SubmitJobRequest{Spec: array("ask", 2)}); err != nil {
+		t.Fatal(err)
+	}
+	known := knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}}}
+	for _, who := range []pki.Identity{ann, {Role: pki.Operator, Name: "olga"}, {Role: pki.Submitter, Name: "bob"}} {
+		info := readLimitInfo(auth.WithIdentity(c.Ctx, who), c.api.jobs.explainer.engine, known, "hub")
+		if reason := info.GetLastRefusal().GetReason(); (reason == "") != (who.Name == "bob") {
+			t.Errorf("%s sees %q", who.Name, reason)
+		}
+	}
 }

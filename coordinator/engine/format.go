@@ -69,6 +69,11 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetLimitReserve(); len(r.GetTallies()) > 0 && mayWrite(j, state.FormatLimitTally) != nil {
 		r.Tallies = nil
 	}
+	for _, t := range e.GetLimitReserve().GetTallies() {
+		if mayWrite(j, state.FormatLimitTotals) != nil {
+			t.Totals = nil
+		}
+	}
 	if s := e.GetSubmit(); s.GetOrigins() && mayWrite(j, state.FormatOrigins) != nil {
 		s.Origins = false
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -610,10 +612,11 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 		return nil, nil
 	}
 	l.update(now, unix)
+	totals := proto.CloneOf(l.tally.totals)
 	m := &volleyv1.LimitInfo{
-		Limit: l.spec, Granted: l.stats.granted, Held: l.heldSlots, UsedUp: l.usedUp,
-		Refusals: l.stats.refusals, RefusedAtMs: l.stats.refusedAt, Late: l.stats.late,
-		HoldMs: max(0, l.pausedUntil.Sub(now).Milliseconds()), Today: l.tally.list(false), WouldWait: l.stats.wouldWait, PaceMilli: uint32(l.pace), Keys: uint32(len(l.keys)),
+		Limit: l.spec, Granted: totals.GetGranted(), Held: l.heldSlots, UsedUp: l.usedUp,
+		Refusals: totals.GetRefusals(), RefusedAtMs: totals.GetRefusedAtMs(), LastRefusal: totals.GetLastRefusal(), Late: totals.GetLate(),
+		HoldMs: max(0, l.pausedUntil.Sub(now).Milliseconds()), Today: l.tally.list(false), WouldWait: totals.GetWouldWait(), PaceMilli: uint32(l.pace), Keys: uint32(len(l.keys)),
 	}
 	m.SpacingUs = l.delay.Microseconds()
 	next := max(now, l.grantsFrom, l.pausedUntil, l.spacedUntil)

@@ -75,7 +75,7 @@ func (o *one) step() {
 			}
 			for _, t := range m.GetTallies() { // of two for one party the later one counts
 				old := o.tally[t.GetLimit()]
-				o.tally[t.GetLimit()] = &journalv1.LimitTally{Day: t.GetDay(), Usage: append(old.GetUsage(), t.GetUsage()...)}
+				o.tally[t.GetLimit()] = &journalv1.LimitTally{Day: t.GetDay(), Usage: append(old.GetUsage(), t.GetUsage()...), Totals: t.GetTotals()}
 			}
 			o.a.Reserved()
 		}

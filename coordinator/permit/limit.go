@@ -103,6 +103,7 @@ type limit struct {
 
 func newLimit(set *volleyv1.Limit) *limit {
 	l := &limit{slots: map[uint64]*slot{}, pace: fullPace, stats: stats{clients: map[client]*clientStats{}}}
+	l.tally.totals = &journalv1.LimitTotals{}
 	l.configure(set)
 	if set.GetAdaptive() {
 		l.setPace(minPace)
@@ -316,8 +317,7 @@ func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]*volley
 
 // applySignal applies what a worker reports about the remote service: refusals, pauses,
 // response times and corrected costs.
-func (l *limit) applySignal(now clock.Moment, unix int64, s *volleyv1.LimitSignal) {
-	l.stats.applySignal(unix, s)
+func (l *limit) applySignal(now clock.Moment, s *volleyv1.LimitSignal) {
 	hold := time.Duration(min(max(s.GetHoldMs(), 0), 366*24*3600*1000)) * time.Millisecond
 	if s.GetRefusals() > 0 {
 		if now >= l.pausedUntil {
@@ -508,19 +508,22 @@ func (l *limit) inheritFrom(parent *limit) {
 // routeSignal applies a signal to the key that it names, or to all keys if it names none.
 // Statistics are kept for the whole limit.
 func (l *limit) routeSignal(now clock.Moment, unix int64, s *volleyv1.LimitSignal) {
+	if s.GetRefusals() > 0 || s.GetLate() > 0 {
+		l.tally.countSignal(unix, s)
+		l.unsettled = true // journal it even if nothing more is granted
+	}
 	if !l.spec.GetKeyed() {
-		l.applySignal(now, unix, s)
+		l.applySignal(now, s)
 		return
 	}
-	l.stats.applySignal(unix, s)
 	if n := len(s.GetKey()); n > 0 {
 		if n <= maxKey {
-			l.forKey(s.GetKey()).applySignal(now, unix, s)
+			l.forKey(s.GetKey()).applySignal(now, s)
 		}
 		return
 	}
 	for _, k := range l.keys {
-		k.applySignal(now, unix, s)
+		k.applySignal(now, s)
 	}
 }
 

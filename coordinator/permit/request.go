@@ -158,7 +158,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 			c := u.costs[i]
 			switch {
 			case l.spec.GetShadow():
-				l.ledgerOwner().stats.wouldWait += uint64(n - r.recordShadow(at, n, c))
+				l.ledgerOwner().tally.totals.WouldWait += uint64(n - r.recordShadow(at, n, c))
 			case c > 0 && len(w.uses) > 1 && int64(at-max(r.evenSlot(), now)) > r.timeFor(c):
 				r.book(at, c)
 			default:
@@ -178,7 +178,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 		}
 		f := l.ledgerOwner()
 		f.unsettled = true
-		f.stats.granted += uint64(n)
+		f.tally.totals.Granted += uint64(n)
 		c := u.client
 		if c == nil || now.Sub(c.asked) > clientRetention { // it may have been forgotten
 			c = f.stats.client(now, w.source, w.job)

@@ -176,3 +176,19 @@ func TestTally(t *testing.T) {
 		t.Errorf("on the next day it knows of %v", m.GetToday())
 	}
 }
+
+func TestTotalsOutliveTheLeaderAndTheDay(t *testing.T) {
+	t.Parallel()
+	l := &volleyv1.Limit{Name: "a", Rates: []*volleyv1.Rate{{Amount: 100, WindowMs: 1000}}}
+	o := newOne(t, l)
+	o.want(1, 1, 3, of("a"))
+	o.pass(5 * time.Second) // the last ledger for the permits is written
+	o.say(1, &volleyv1.PermitRequest{Signals: []*volleyv1.LimitSignal{{Limit: "a", Job: 1, Refusals: 2, Late: 1, Reason: "no credit"}}})
+	o.pass(time.Second)
+	o.lead("another", l)
+	m, _ := o.a.Info(o.now, o.unix+24*time.Hour.Milliseconds(), "a")
+	want := &volleyv1.UpstreamRefusal{Reason: "no credit", Job: 1, Backoff: true}
+	if m.GetGranted() != 3 || m.GetRefusals() != 2 || m.GetLate() != 1 || !cmp.Equal(want, m.GetLastRefusal(), protocmp.Transform()) {
+		t.Errorf("the next leader knows %v", m)
+	}
+}

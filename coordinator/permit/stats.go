@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -39,11 +38,8 @@ func (s *stats) client(now clock.Moment, src Source, job uint64) *clientStats {
 
 // stats are shown to users and decide nothing.
 type stats struct {
-	granted, refusals, late uint64
-	wouldWait               uint64
-	refusedAt               int64 // Unix milliseconds
-	clients                 map[client]*clientStats
-	swept                   clock.Moment
+	clients map[client]*clientStats
+	swept   clock.Moment
 }
 
 type client struct {
@@ -56,12 +52,4 @@ type clientStats struct {
 	asked   clock.Moment
 	today   *usage // its entry in the tally of day
 	day     int64
-}
-
-func (s *stats) applySignal(unix int64, m *volleyv1.LimitSignal) {
-	s.late += uint64(m.GetLate())
-	s.refusals += uint64(m.GetRefusals())
-	if m.GetRefusals() > 0 {
-		s.refusedAt = unix
-	}
 }

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -16,6 +19,8 @@ const (
 	// maxUsers is how many pairs of user and job are counted separately per day.
 	// Further jobs of a user are counted together.
 	maxUsers = 1000
+	// maxReasonBytes bounds the reason of a refusal, which any program may send.
+	maxReasonBytes = 300
 	// tallyWriteInterval is how often the tally is journaled while a limit is in
 	// use.
 	tallyWriteInterval = 10 * time.Second
@@ -26,6 +31,7 @@ const (
 type tally struct {
 	day     int64 // its beginning in UTC, in Unix milliseconds
 	byKey   map[usageKey]*usage
+	totals  *journalv1.LimitTotals // of all days
 	changed bool
 	written clock.Moment
 }
@@ -51,7 +57,7 @@ func dayOf(unix int64) int64 {
 // rollOver starts a new tally when the day has changed.
 func (t *tally) rollOver(unix int64) {
 	if d := dayOf(unix); d > t.day || t.byKey == nil { // a clock that was set back changes nothing
-		*t = tally{day: d, byKey: map[usageKey]*usage{}, written: t.written}
+		*t = tally{day: d, byKey: map[usageKey]*usage{}, totals: t.totals, changed: t.changed, written: t.written}
 	}
 }
 
@@ -69,6 +75,17 @@ func (t *tally) usageOf(p usageKey) *usage {
 }
 
 func (t *tally) markChanged(u *usage) { u.changed, t.changed = true, true }
+
+// countSignal counts refusals and late uses.
+func (t *tally) countSignal(unix int64, s *volleyv1.LimitSignal) {
+	t.changed = true
+	t.totals.Late += uint64(s.GetLate())
+	if s.GetRefusals() > 0 {
+		t.totals.Refusals += uint64(s.GetRefusals())
+		t.totals.RefusedAtMs = unix
+		t.totals.LastRefusal = &volleyv1.UpstreamRefusal{Reason: text.Clip(s.GetReason(), maxReasonBytes), Job: s.GetJob(), Backoff: s.GetHoldMs() <= 0}
+	}
+}
 
 // add adds an amount. A negative one corrects an earlier estimate.
 func (u *usage) add(dimension string, amount int64) {
@@ -120,7 +137,7 @@ func (t *tally) takeChanges(limit string, now clock.Moment) *journalv1.LimitTall
 	if !t.changed {
 		return nil
 	}
-	m := &journalv1.LimitTally{Limit: limit, Day: t.day, Usage: t.list(true)}
+	m := &journalv1.LimitTally{Limit: limit, Day: t.day, Usage: t.list(true), Totals: proto.CloneOf(t.totals)}
 	for _, u := range t.byKey {
 		u.changed = false
 	}
@@ -131,6 +148,7 @@ func (t *tally) takeChanges(limit string, now clock.Moment) *journalv1.LimitTall
 // markUnwritten marks the result of takeChanges as changed again, after writing it has
 // failed.
 func (t *tally) markUnwritten(m *journalv1.LimitTally) {
+	t.changed = true
 	if t.day != m.GetDay() {
 		return
 	}
@@ -143,7 +161,7 @@ func (t *tally) restore(m *journalv1.LimitTally) {
 	if m == nil {
 		return
 	}
-	*t = tally{day: m.GetDay(), byKey: make(map[usageKey]*usage, len(m.GetUsage()))}
+	*t = tally{day: m.GetDay(), byKey: make(map[usageKey]*usage, len(m.GetUsage())), totals: cmp.Or(proto.CloneOf(m.GetTotals()), t.totals)}
 	for _, u := range m.GetUsage() {
 		n := &usage{permits: u.GetPermits()}
 		for _, c := range u.GetCosts() {

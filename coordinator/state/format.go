@@ -43,6 +43,8 @@ const (
 	FormatProjects = 7
 	// FormatLimitTally adds the daily use of a limit by user and job.
 	FormatLimitTally = 7
+	// FormatLimitTotals adds the counters of a limit and its last refusal.
+	FormatLimitTotals = 8
 	// FormatShownReasons adds retry rules that match reasons as users see them.
 	FormatShownReasons = 7
 	// FormatInterruptionTimes adds how long ago preempted tasks ended, and how long lost workers were silent.

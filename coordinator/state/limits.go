@@ -172,7 +172,7 @@ func mergeTally(old, t *journalv1.LimitTally) *journalv1.LimitTally {
 		at[k] = len(usage)
 		usage = append(usage, u)
 	}
-	return &journalv1.LimitTally{Limit: t.GetLimit(), Day: t.GetDay(), Usage: usage}
+	return &journalv1.LimitTally{Limit: t.GetLimit(), Day: t.GetDay(), Usage: usage, Totals: t.GetTotals()}
 }
 
 // countJob adds n to the number of jobs that have not ended, for each limit that the job

@@ -65,3 +65,11 @@ func Window(r *volleyv1.Rate) string {
 	}
 	return strconv.FormatInt(ms, 10) + "ms"
 }
+
+// PauseCause says why a limit with LimitInfo.hold_ms permits nothing.
+func PauseCause(l *volleyv1.LimitInfo) string {
+	if l.GetLastRefusal().GetBackoff() {
+		return "a refusal without a retry time has caused a pause"
+	}
+	return "the server has asked for a pause"
+}
