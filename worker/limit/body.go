@@ -51,10 +51,7 @@ func (b *requestBody) attachTo(req *http.Request) {
 	switch {
 	case b.none:
 	case b.rest != nil:
-		req.Body = struct {
-			io.Reader
-			io.Closer
-		}{io.MultiReader(bytes.NewReader(b.buffered), b.rest), b.rest}
+		req.Body = readCloser{io.MultiReader(bytes.NewReader(b.buffered), b.rest), b.rest}
 	default:
 		// GetBody lets the transport retry on a connection that turns out to be closed.
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.buffered)), nil }
@@ -64,6 +61,35 @@ func (b *requestBody) attachTo(req *http.Request) {
 			req.Body = http.NoBody
 		}
 	}
+}
+
+type readCloser struct {
+	io.Reader
+	io.Closer
+}
+
+// bodyPeeker reads the body of a response without consuming it.
+type bodyPeeker struct {
+	body io.Reader
+	seen *bytes.Buffer // what the response's body repeats; nil: nothing any more
+}
+
+// peekBody returns a reader for use before resp.Body is read. That meets any error again, since the bodies of
+// net/http keep theirs.
+func peekBody(resp *http.Response) *bodyPeeker {
+	p := &bodyPeeker{resp.Body, new(bytes.Buffer)}
+	resp.Body = readCloser{io.MultiReader(p.seen, resp.Body), resp.Body}
+	return p
+}
+
+func (p *bodyPeeker) Read(b []byte) (int, error) {
+	if p.seen == nil {
+		return p.body.Read(b)
+	}
+	if p.seen.Len() > maxPageBytes {
+		return 0, bytes.ErrTooLarge
+	}
+	return io.TeeReader(p.body, p.seen).Read(b)
 }
 
 // countJSONCharacters counts the characters of all strings in a valid JSON value. It includes the

@@ -569,7 +569,7 @@ func (c *Client) Signal(limit string, s Signal) {
 	now := c.now()
 	x := &pendingSignal{limit: limit, key: s.Key, job: s.Job, more: s.More}
 	if s.Refused {
-		x.refusals = 1
+		x.refusals, x.reason = 1, s.Reason
 	}
 	switch a := (latencySum{1, s.Took}); {
 	case s.Took <= 0:

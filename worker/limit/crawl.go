@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/robots"
 )
 
@@ -49,6 +50,9 @@ type crawler struct {
 
 func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	page, bare, err := pageOf(req.URL)
+	if err == nil && strings.HasPrefix(page.String(), c.base+"/") { // the task has prefixed a link that had the prefix
+		page, bare, err = pageOf(page)
+	}
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err.Error())
 		return
@@ -91,7 +95,7 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			}
 		},
 		ModifyResponse: func(resp *http.Response) error {
-			c.rewriteRedirect(resp, page, bare)
+			c.rewriteLinks(resp, page, bare)
 			return nil
 		},
 	}).ServeHTTP(w, req)
@@ -117,23 +121,19 @@ func (c *crawler) routeTo(page *url.URL) *route {
 	return &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.crawlTransport}
 }
 
-// rewriteRedirect makes a redirect lead through the proxy again.
-func (c *crawler) rewriteRedirect(resp *http.Response, page *url.URL, bare bool) {
+// rewriteLinks makes redirects, and headers that link to other pages, lead through the proxy again.
+func (c *crawler) rewriteLinks(resp *http.Response, page *url.URL, bare bool) {
 	// The client sees all sites as one host, and would send each the cookies of all.
 	resp.Header.Del("Set-Cookie")
-	at := resp.Header.Get("Location")
-	if at == "" {
-		return
-	}
-	u, err := page.Parse(at)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
-		return // not for us
-	}
-	base := c.base + "/"
-	if bare || u.Host != page.Host || u.Scheme != page.Scheme {
-		base += noCredentialsPart
-	}
-	resp.Header.Set("Location", base+u.String())
+	rewriteHeaderLinks(resp, func(u *url.URL) string {
+		switch {
+		case u.Scheme != "http" && u.Scheme != "https":
+			return ""
+		case bare || u.Host != page.Host || u.Scheme != page.Scheme:
+			return c.base + "/" + noCredentialsPart + u.String()
+		}
+		return c.base + "/" + u.String()
+	})
 }
 
 // siteOf is the key under which a page is paced: its registered domain, or else its host and port.
@@ -162,10 +162,13 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 		case rules != nil || err != nil:
 			return rules, err
 		case busy != nil:
+			endWait := c.requester.Waits.noteWait(&volleyv1.LimitUse{Name: c.limit}) // the fetch needs a permit
 			select {
 			case <-busy:
+				endWait()
 				continue
 			case <-ctx.Done():
+				endWait()
 				return nil, ctx.Err()
 			}
 		}

@@ -324,7 +324,7 @@ func TestCrawlRefused(t *testing.T) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	want := map[string][]Signal{"web": {{Refused: true, Hold: 9 * time.Millisecond, Key: "example.com"}}}
+	want := map[string][]Signal{"web": {{Refused: true, Reason: "503 Service Unavailable", Job: 3, Hold: 9 * time.Millisecond, Key: "example.com"}}}
 	if diff := cmp.Diff(want, f.signals); diff != "" {
 		t.Error(diff)
 	}

@@ -37,6 +37,10 @@
 // renews the slots. A slot that was not renewed for nine tenths of its TTL is lost: Lost is closed, and
 // the work under it must stop within the last tenth.
 //
+// # Timeouts
+//
+// A running task takes all permits through its Requester, whose Waits pauses the clock of its timeout meanwhile.
+//
 // # Retry times
 //
 // When an API refuses a request, the length of the pause is read from Retry-After,

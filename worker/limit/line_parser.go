@@ -225,7 +225,12 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 		if json.Unmarshal(v, &status) != nil {
 			return nil, fmt.Errorf("status: %s is not an HTTP status code", clip(v))
 		}
-		r.signal.Refused = status == 429 || status == 503
+		r.signal.Refused = status == 429 || status == 503 || status == statusOverloaded
+	}
+	if v := keys["reason"]; bytes.HasPrefix(v, []byte(`"`)) { // a number is a cost
+		_ = json.Unmarshal(v, &r.signal.Reason) // it was valid
+		r.signal.Reason = formatReason(string(keys["status"]), r.signal.Reason)
+		delete(keys, "reason")
 	}
 	if v, ok := keys["retry_after"]; ok && string(v) != "null" {
 		text := string(v)

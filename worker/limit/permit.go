@@ -51,6 +51,8 @@ type Permit interface {
 type Signal struct {
 	// Refused is set if the upstream has throttled a request.
 	Refused bool
+	// Reason is what it has said then, as valid UTF-8; empty: not known.
+	Reason string
 	// Hold is the pause that it has asked for; 0: none.
 	Hold time.Duration
 	// More is by how much a permit's actual cost exceeded the cost that it was taken for.
@@ -60,7 +62,7 @@ type Signal struct {
 	Less   []*volleyv1.Cost
 	Permit Permit
 	Guess  bool
-	// Job that More and Less are of; 0: none.
+	// Job that Reason, More and Less are of; 0: none.
 	Job uint64
 	// Took is the time to the first byte of a response, and Failed is set if that was an error.
 	Took   time.Duration

@@ -122,7 +122,7 @@ func (p *Proxy) Open(requester Requester, routes []*ProxyRoute) (forward string,
 			return "", nil, fmt.Errorf("%s: %q is not the URL of an API, as in https://api.example.com", w.Limit, w.Upstream)
 		}
 		r := &route{proxy: p, requester: requester, limit: w.Limit, target: target}
-		r.Handler = r.completeProxy(&httputil.ReverseProxy{Rewrite: r.rewrite, ModifyResponse: r.rewriteRedirect})
+		r.Handler = r.completeProxy(&httputil.ReverseProxy{Rewrite: r.rewrite, ModifyResponse: r.rewriteLinks})
 		t.routes = append(t.routes, r)
 	}
 	p.mu.Lock()
@@ -225,7 +225,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		t.crawl.ServeHTTP(w, req)
 		return
 	}
-	i := slices.IndexFunc(t.routes, func(r *route) bool { return r.limit == limit })
+	i := slices.IndexFunc(t.routes, func(r *route) bool { return r.limit == strings.TrimSuffix(limit, hostRootMark) })
 	if i < 0 {
 		writeError(w, http.StatusNotFound, fmt.Sprintf("the task has no URL for a limit %q", limit))
 		return

@@ -183,16 +183,12 @@ func peekJSON(resp *http.Response) []byte {
 	if resp.Body == nil || !strings.Contains(resp.Header.Get("Content-Type"), "json") {
 		return nil
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes))
-	rest := io.Reader(resp.Body)
-	if err != nil {
-		rest = errorReader{err}
-	}
-	resp.Body = struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(b), rest), resp.Body}
-	r, err := decompress(bytes.NewReader(b), resp.Header.Values("Content-Encoding"))
+	return peekText(resp)
+}
+
+// peekText is peekJSON for any type of content.
+func peekText(resp *http.Response) []byte {
+	r, err := decompress(peekBody(resp), resp.Header.Values("Content-Encoding"))
 	if err != nil {
 		return nil
 	}
@@ -200,6 +196,12 @@ func peekJSON(resp *http.Response) []byte {
 	return text
 }
 
-type errorReader struct{ err error }
+// refusalReadTimeout bounds how long the body of a refusal may delay the pause of the cluster.
+const refusalReadTimeout = 2 * time.Second
 
-func (f errorReader) Read([]byte) (int, error) { return 0, f.err }
+// describeRefusal returns the status of a response and the server's own words.
+func describeRefusal(resp *http.Response) string {
+	body := resp.Body
+	defer time.AfterFunc(refusalReadTimeout, func() { _ = body.Close() }).Stop()
+	return formatReason(resp.Status, string(peekText(resp)))
+}

@@ -16,6 +16,7 @@ type Requester struct {
 	Taker    Taker
 	Job      uint64
 	Priority int32
+	Waits    *Waits // nil: it is not a task
 }
 
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
@@ -26,7 +27,12 @@ func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
 		return nil, errNoLimits
 	}
 	r.Job, r.Priority = q.Job, q.Priority
-	return q.Taker.Take(ctx, r)
+	defer q.Waits.noteWait(r.Limits...)()
+	p, err := q.Taker.Take(ctx, r)
+	if held, ok := p.(*Reservation); ok {
+		held.onRelease = q.Waits.NoteSlots(held)
+	}
+	return p, err
 }
 
 // takeAndUse blocks until there is a permit, and marks it as used on behalf of another process. It skips
@@ -52,7 +58,7 @@ func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 
 func (q Requester) sendSignal(limit string, s Signal) {
 	if q.Taker != nil {
-		if len(s.More)+len(s.Less) > 0 {
+		if len(s.More)+len(s.Less) > 0 || s.Reason != "" {
 			s.Job = q.Job
 		}
 		q.Taker.Signal(limit, s)

@@ -19,6 +19,8 @@ type Reservation struct {
 	end      clock.Moment
 	used     atomic.Bool
 	released atomic.Bool
+	// onRelease is called when its slot is released; nil: nothing is.
+	onRelease func()
 }
 
 // Wait blocks until the permit can be used, or ctx ends. It fails with ErrLate when
@@ -95,6 +97,9 @@ func (p *Reservation) Lost() <-chan struct{} {
 func (p *Reservation) Release() {
 	if p.released.Swap(true) || p.block.slot == nil {
 		return
+	}
+	if p.onRelease != nil {
+		p.onRelease()
 	}
 	p.client.mu.Lock()
 	defer p.client.unlockAndNotify()

@@ -53,35 +53,45 @@ func (r *route) rewrite(pr *httputil.ProxyRequest) {
 	u := pr.Out.URL
 	_, prefix, _ := strings.Cut(strings.TrimPrefix(r.base, "http://"), "/")
 	prefix = "/" + prefix
-	u.Path, u.RawPath = strings.TrimPrefix(u.Path, prefix), strings.TrimPrefix(u.RawPath, prefix)
+	for strings.HasPrefix(u.Path, prefix) { // twice if the client appends the path of a link to its base URL
+		u.Path, u.RawPath = strings.TrimPrefix(u.Path, prefix), strings.TrimPrefix(u.RawPath, prefix)
+	}
+	target := *r.target
+	if strings.HasPrefix(u.Path, hostRootMark) {
+		u.Path, u.RawPath = strings.TrimPrefix(u.Path, hostRootMark), strings.TrimPrefix(u.RawPath, hostRootMark)
+		target.Path, target.RawPath = "", ""
+	}
 	bare := u.Path == ""
-	pr.SetURL(r.target)
+	pr.SetURL(&target)
 	if bare { // no slash is added to an upstream that is a document
-		u.Path, u.RawPath = r.target.Path, r.target.RawPath
+		u.Path, u.RawPath = target.Path, target.RawPath
 	}
 }
 
-// rewriteRedirect makes a redirect within the upstream lead through the proxy again, and so stay under
-// the limit.
-func (r *route) rewriteRedirect(resp *http.Response) error {
-	at := resp.Header.Get("Location")
-	if at == "" {
-		return nil
-	}
-	u, err := resp.Request.URL.Parse(at)
-	if err != nil || u.Host != r.target.Host || u.Scheme != r.target.Scheme {
-		return nil // it leaves the upstream, and so the limit
-	}
-	root := strings.TrimSuffix(r.target.EscapedPath(), "/")
-	rest, ok := strings.CutPrefix(u.EscapedPath(), root)
-	if !ok || rest != "" && rest[0] != '/' {
-		return nil
-	}
-	if at = r.base + rest; u.RawQuery != "" {
-		at += "?" + u.RawQuery
-	}
-	resp.Header.Set("Location", at)
+// hostRootMark follows the base URL if the path begins at the upstream's host, not at the upstream's own path.
+const hostRootMark = "_"
+
+// rewriteLinks makes redirects and links to other pages of the upstream's host lead through the proxy again, and so
+// stay under the limit.
+func (r *route) rewriteLinks(resp *http.Response) error {
+	rewriteHeaderLinks(resp, r.proxiedURL)
+	rewriteBodyLinks(resp, r.proxiedURL)
 	return nil
+}
+
+// proxiedURL is a linkRewriter.
+func (r *route) proxiedURL(u *url.URL) string {
+	if u.Scheme == "http" { // a server behind a TLS gateway may not know its scheme
+		u.Scheme = r.target.Scheme
+	}
+	if u.Scheme != r.target.Scheme || !strings.EqualFold(hostPort(u), hostPort(r.target)) {
+		return "" // it leaves the upstream, and so the limit
+	}
+	rest, ok := strings.CutPrefix(u.RequestURI(), strings.TrimSuffix(r.target.EscapedPath(), "/"))
+	if !ok || rest != "" && rest[0] != '/' && rest[0] != '?' {
+		rest = hostRootMark + u.RequestURI()
+	}
+	return r.base + rest
 }
 
 // serveError responds to a request that got no response from the upstream.
@@ -136,10 +146,8 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 			pause = r.proxy.retryBackoff << (try - 1)
 			pause = pause/2 + rand.N(pause)
 		}
-		select {
-		case <-time.After(pause):
-		case <-req.Context().Done():
-			return nil, req.Context().Err()
+		if err := r.sleep(req.Context(), pause); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -154,7 +162,7 @@ func (r *route) reportResponse(req *http.Request, resp *http.Response, err error
 		return !refused && !wrong && isIdempotent(req), 0
 	}
 	if refused, hold := parseRefusal(resp, time.Now()); refused {
-		r.requester.sendSignal(r.limit, Signal{Refused: true, Hold: hold, Key: r.key})
+		r.requester.sendSignal(r.limit, Signal{Refused: true, Reason: describeRefusal(resp), Hold: hold, Key: r.key})
 		return shouldRetry(resp.Header) != "false", hold // it was not served
 	}
 	if should := shouldRetry(resp.Header); should != "" {
@@ -270,8 +278,14 @@ func (r *route) sleepJitter(ctx context.Context) error {
 	if r.spacing < 10 {
 		return nil
 	}
+	return r.sleep(ctx, r.proxy.jitter(r.spacing/10))
+}
+
+// sleep delays a request. Like the wait for its permit, that is not the task's time.
+func (r *route) sleep(ctx context.Context, d time.Duration) error {
+	defer r.requester.Waits.noteWait(&volleyv1.LimitUse{Name: r.limit})()
 	select {
-	case <-time.After(r.proxy.jitter(r.spacing / 10)):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

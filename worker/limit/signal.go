@@ -3,6 +3,7 @@
 package limit
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,8 +21,9 @@ const holdPropagation = time.Second
 type pendingSignal struct {
 	limit    string
 	key      string // empty: all keys, or the limit is not keyed
-	job      uint64 // of more and less; 0: none
+	job      uint64 // of reason, more and less; 0: none
 	refusals uint32
+	reason   string // of the last refusal
 	late     uint32
 	hold     clock.Moment // until then; 0: none
 	more     []*volleyv1.Cost
@@ -48,6 +50,7 @@ func (a *latencySum) toProto() *volleyv1.Answers {
 
 func (s *pendingSignal) merge(o *pendingSignal) {
 	s.refusals += o.refusals
+	s.reason = cmp.Or(o.reason, s.reason)
 	s.late += o.late
 	s.hold = max(s.hold, o.hold)
 	s.less = append(s.less, o.less...)
@@ -70,7 +73,7 @@ func (s *pendingSignal) isUrgent() bool {
 }
 
 func (s *pendingSignal) toProto(now clock.Moment) *volleyv1.LimitSignal {
-	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Job: s.job, Refusals: s.refusals, Late: s.late, More: s.more, Less: s.less, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
+	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Job: s.job, Refusals: s.refusals, Reason: s.reason, Late: s.late, More: s.more, Less: s.less, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
 	if s.hold > now {
 		m.HoldMs = int64((s.hold.Sub(now) + time.Millisecond - 1) / time.Millisecond)
 	}

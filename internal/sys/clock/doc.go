@@ -9,4 +9,6 @@
 //
 // A Moment is good within one boot of one machine, also in another process. Only
 // Sleep blocks.
+//
+// Pausable is a different clock, for timeouts towards which some of the time does not count.
 package clock

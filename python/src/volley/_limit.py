@@ -28,9 +28,10 @@ class Permit:
         self.token: int | None = next(iter(reply.get("tokens", {}).values()), None)
         self.lost = False
 
-    def report(self, status: int | None = None, retry_after: float | str | None = None, **used: int) -> None:
-        """Tell the limit the API's response, as in report(429, retry_after=30), or the real cost: report(tokens=350)."""
+    def report(self, status: int | None = None, retry_after: float | str | None = None, reason: str = "", **used: int) -> None:
+        """Tell the limit the API's response, report(429, retry_after=30, reason=body), or the real cost: report(tokens=350)."""
         fields = {"permit": self._number, "status": status, "retry_after": retry_after and str(retry_after), "used": used}
+        fields["reason"] = str(reason)[:4096]  # a whole page would exceed the longest line
         if self._broker:
             self._broker.send({"report": {name: value for name, value in fields.items() if value}})
 

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package limit
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Waits keeps the time for which a task waits for permits out of its timeout. It is safe for concurrent use.
+type Waits struct {
+	// Clock is paused while the task waits for a permit, unless it holds a slot of a limit that it waits for: it
+	// may then be waiting for itself, and only its timeout would end that.
+	Clock clock.Pausable
+
+	mu      sync.Mutex
+	limits  []limitWaits // with waits or slots
+	paused  bool
+	forward func(paused bool) // nil: none
+}
+
+// limitWaits counts the permits of one limit that a task waits for, and those with slots that it holds.
+type limitWaits struct {
+	name          string
+	waiting, held int
+}
+
+// ForwardPauses has f repeat the pauses of Clock, for a clock in another process. nil ends that, and its pause.
+func (w *Waits) ForwardPauses(f func(paused bool)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	paused := w.paused
+	w.setPaused(false)
+	w.forward = f
+	w.setPaused(paused)
+}
+
+// NoteSlots counts the slots of p, which may be nil, as held by the task until end is called.
+func (w *Waits) NoteSlots(p *Reservation) (end func()) {
+	if p == nil || p.block.slot == nil {
+		return func() {}
+	}
+	var uses []*volleyv1.LimitUse
+	for i, u := range p.block.slot.limits {
+		if i < len(p.Tokens()) && p.Tokens()[i] != 0 {
+			uses = append(uses, u)
+		}
+	}
+	w.addCounts(uses, 0, 1)
+	return func() { w.addCounts(uses, 0, -1) }
+}
+
+// noteWait counts a wait for the limits until end is called.
+func (w *Waits) noteWait(uses ...*volleyv1.LimitUse) (end func()) {
+	w.addCounts(uses, 1, 0)
+	return func() { w.addCounts(uses, -1, 0) }
+}
+
+func (w *Waits) addCounts(uses []*volleyv1.LimitUse, waiting, held int) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, u := range uses {
+		i := slices.IndexFunc(w.limits, func(l limitWaits) bool { return l.name == u.GetName() })
+		if i < 0 {
+			i, w.limits = len(w.limits), append(w.limits, limitWaits{name: u.GetName()})
+		}
+		w.limits[i].waiting += waiting
+		w.limits[i].held += held
+	}
+	w.limits = slices.DeleteFunc(w.limits, func(l limitWaits) bool { return l.waiting+l.held == 0 })
+	w.setPaused(slices.ContainsFunc(w.limits, func(l limitWaits) bool { return l.waiting > 0 }) &&
+		!slices.ContainsFunc(w.limits, func(l limitWaits) bool { return l.waiting > 0 && l.held > 0 }))
+}
+
+func (w *Waits) setPaused(paused bool) {
+	if paused != w.paused && w.forward != nil {
+		w.forward(paused)
+	}
+	w.paused = paused
+	w.Clock.SetPaused(paused)
+}
