@@ -298,13 +298,17 @@ type supervisedProcess struct {
 
 func (p *supervisedProcess) pid() int { return 0 }
 
-// stop and kill ignore errors: they mean that the supervisor has died, and the process with it.
+// stop, kill and pauseTimeout ignore errors: they mean that the supervisor has died, and the process with it.
 func (p *supervisedProcess) stop(reason string) {
 	_ = p.client.Stop(p.launcher.slot, p.seq, false, reason)
 }
 
 func (p *supervisedProcess) kill(reason string) {
 	_ = p.client.Stop(p.launcher.slot, p.seq, true, reason)
+}
+
+func (p *supervisedProcess) pauseTimeout(paused bool) {
+	_ = p.client.PauseTimeout(p.launcher.slot, paused)
 }
 
 func (p *supervisedProcess) wait(onPID func(int)) (processExit, error) {

@@ -510,7 +510,7 @@ func (p *Processes) NewSlot() *Slot {
 	if err != nil {
 		p.log.Error("no socket for tasks; VOLLEY_SOCKET is not set", "error", err)
 	}
-	return newSlot(p, int(p.nextSlot.Add(1)-1), sock)
+	return newSlot(p, int(p.nextSlot.Add(1)-1), sock, new(limit.Waits))
 }
 
 // FlushOutput writes the output index, so that the output of ended tasks can be found after a crash. Call
@@ -540,8 +540,8 @@ func (p *Processes) workdirOf(ref output.Ref) string {
 }
 
 // asker identifies the task in its requests for permits.
-func (p *Processes) asker(t *Task) limit.Requester {
-	return limit.Requester{Taker: p.Permits, Job: t.Job, Priority: t.Spec.GetPriority()}
+func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
+	return limit.Requester{Taker: p.Permits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
 }
 
 // remoteShellOf returns nil unless t is a rank, or a companion, which calls the API on such a connection.
@@ -751,15 +751,17 @@ func (p *Processes) adoptRemoteShells(t *Task) {
 
 // ResumeSlot is NewSlot for an adopted task. It blocks until the task has ended, and stores how in r.
 func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
+	waits := new(limit.Waits)
+	defer waits.NoteSlots(t.Permit)()
 	var sock *tasksocket.Socket
 	if x.socket != "" {
 		var err error
-		if sock, err = tasksocket.Resume(x.socket, t.Spec.GetSpace().GetMap().GetData() != nil, p.asker(t), p.remoteShellOf(t)); err != nil {
+		if sock, err = tasksocket.Resume(x.socket, t.Spec.GetSpace().GetMap().GetData() != nil, p.asker(t, waits), p.remoteShellOf(t)); err != nil {
 			p.log.Error("no socket for an adopted task; what it reports there is lost", "error", err)
 		}
 	}
 	t.socket.Store(sock)
-	s := newSlot(p, x.Slot, sock)
+	s := newSlot(p, x.Slot, sock, waits)
 	s.selectLauncher(true)
 	if err := s.out.Resume(x.outputRef(), x.place); err != nil {
 		p.log.Error("cannot resume the output of an adopted task", "error", err)

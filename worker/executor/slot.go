@@ -62,6 +62,7 @@ type Slot struct {
 	workdir    *workdir.Slot
 	sock       *tasksocket.Socket // nil: none
 	limitURLs  limitURLs
+	waits      *limit.Waits // of its tasks, for permits
 
 	// Of the last job, since tasks of one job tend to come in a row.
 	prep     *Prepared
@@ -85,9 +86,9 @@ type Slot struct {
 	errPath string       // file of its standard error, if it has a checkpoint hook
 }
 
-func newSlot(p *Processes, number int, sock *tasksocket.Socket) *Slot {
+func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Waits) *Slot {
 	s := &Slot{
-		p: p, number: number, sock: sock,
+		p: p, number: number, sock: sock, waits: waits,
 		out:       p.Output.Slot(number),
 		workdir:   workdir.NewSlot(p.work, number, &p.watcher, p.cfg.Agent.HasBacklog),
 		command:   commandBuilder{env: new(runner.EnvBuilder)},
@@ -106,6 +107,7 @@ func (s *Slot) Number() int { return s.number }
 // Run runs the task and stores in r, which must be zero, how it ended.
 func (s *Slot) Run(t *Task, r *Result) {
 	defer t.Metrics.Forget()
+	defer s.waits.NoteSlots(t.Permit)()
 	if s.warm != nil || len(t.Displaced) > 0 {
 		s.makeRoom(t)
 	}
@@ -521,7 +523,7 @@ func (s *Slot) buildCommand(c *execution) error {
 	}
 	b.addToolsDir(rank != nil)
 	if len(p.upstreams) > 0 {
-		if err := s.limitURLs.open(t, s.p.asker(t), p.upstreams, b.env); err != nil {
+		if err := s.limitURLs.open(t, s.p.asker(t, s.waits), p.upstreams, b.env); err != nil {
 			return err
 		}
 	}
@@ -537,6 +539,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		Dir:     startDir,
 		Limits:  limits,
 		Timeout: p.timeout,
+		Clock:   &s.waits.Clock,
 
 		MaxOutput: p.maxOutput,
 		Host:      t.allowsBeside(),
@@ -619,7 +622,7 @@ func (s *Slot) setDeviceEnv(t *Task, visible devices.Assignment, hasHidden bool)
 
 // setSocketTask lets the task take permits on its socket and, if it is a rank, start programs on other nodes.
 func (s *Slot) setSocketTask(t *Task) {
-	s.sock.SetTask(s.p.asker(t), s.p.remoteShellOf(t))
+	s.sock.SetTask(s.p.asker(t, s.waits), s.p.remoteShellOf(t))
 	t.socket.Store(s.sock)
 }
 
@@ -738,6 +741,10 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	t.trackMetrics(s.p.Output, s.sock, s.saver != nil && !s.saver.BeganEmpty())
 	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
 	defer s.saveBeforeTimeout(began)()
+	if p, ok := proc.(*supervisedProcess); ok && t.Spec.GetTimeoutMs() > 0 {
+		s.waits.ForwardPauses(p.pauseTimeout)
+		defer s.waits.ForwardPauses(nil)
+	}
 	s.setHost(t, proc)
 	exit, err := proc.wait(s.onPID)
 	s.setHost(t, nil)
@@ -1115,11 +1122,11 @@ func (s *Slot) saveBeforeStop(stop func(reason string)) func(reason string) {
 }
 
 // saveBeforeTimeout has the task save shortly before its timeout. The returned function cancels that.
-func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func() bool) {
+func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func()) {
 	if s.saver == nil {
-		return func() bool { return false }
+		return func() {}
 	}
-	return s.saver.BeforeTimeout(startedAt)
+	return s.saver.BeforeTimeout(&s.waits.Clock, startedAt)
 }
 
 // runHook runs a shell line beside the task and returns nil if it exits with 0. Its output goes to the
@@ -1277,7 +1284,7 @@ func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
 	s.current.hasShellFile = t.Spec.GetRun() != ""
 	if s.sock != nil {
-		s.limitURLs.reopen(t, s.p.asker(t))
+		s.limitURLs.reopen(t, s.p.asker(t, s.waits))
 	}
 	return &s.current
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"
@@ -258,6 +259,7 @@ func (x *warmTask) start() (err error) {
 		return errors.New("this worker has no socket for its tasks")
 	}
 	w := newWarmProgram(t)
+	w.session.Clock = &s.waits.Clock
 	w.exec = execution{task: t, index: t.Index, count: t.Count, socket: s.sock.Path, needsPID: true}
 	c := &w.exec
 	defer func() {
@@ -352,7 +354,7 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 			x.history.flushes.Store(true)
 		}
 		limit, probe := x.waitLimit(st, !probedAt.IsZero())
-		switch left := limit - time.Since(st.Since); {
+		switch left := limit - w.session.Clock.Now().Sub(st.Since); {
 		case stopping:
 		case st.Wrong != nil || t.IsStopped():
 			stopping = true
@@ -363,7 +365,7 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 			w.end()
 		case st.Ended && (st.InDoubt || checking) && left > 0:
 			x.noteStall(w, st)
-			if timer.Reset(min(left, stallTime/2)); !checking {
+			if timer.Reset(min(max(left, clock.RecheckPause), stallTime/2)); !checking {
 				checking = true
 				w.session.End()
 			}
@@ -382,9 +384,9 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 				x.noteStall(w, st)
 				left = min(left, stallTime/2) // the session does not tell when a stall begins
 			}
-			timer.Reset(min(left, cmp.Or(s.prep.timeout, askTimeout)))
+			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout, askTimeout)))
 		case probe:
-			probedAt, x.probedSince = time.Now(), st.Since
+			probedAt, x.probedSince = w.session.Clock.Now(), st.Since
 			w.session.End()
 			continue
 		default:
@@ -409,13 +411,13 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 
 // noteStall tells the user if the program seems to wait for the worker in vain. It may only be slow, and goes on.
 func (x *warmTask) noteStall(w *WarmProgram, st warm.Status) {
-	note := w.stallNote
+	note, isStalled := w.stallNote, w.session.Clock.Now().Sub(st.Since) >= stallTime
 	switch {
-	case st.InDoubt && time.Since(st.Since) >= stallTime:
+	case st.InDoubt && isStalled:
 		note = exitNote
 	case !st.MidLineSince.IsZero() && time.Since(st.MidLineSince) >= stallTime:
 		note = midLineNote
-	case st.MidLineSince.IsZero() && st.Idle && time.Since(st.Since) >= stallTime:
+	case st.MidLineSince.IsZero() && st.Idle && isStalled:
 		note = idleNote
 	}
 	if note != w.stallNote {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/warm"
@@ -118,4 +119,24 @@ func TestTasksShareWhatTheirProgramUses(t *testing.T) {
 			t.Errorf("%+v: got %d and %d", step, cpuTime, peak)
 		}
 	}
+}
+
+func TestWarmProgramDoesNotTimeOutWhileItWaitsForAPermit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		task, proc := &Task{}, stoppedProcess{reason: make(chan string)}
+		x := &warmTask{
+			mapTask: &mapTask{slot: &Slot{p: &Processes{cfg: &Config{Devices: &devices.Manager{}}}, prep: &Prepared{}}, task: task},
+			queue:   warm.NewQueue(emptyRecords{}, []sharding.Run{{Count: 2}}, 0, false), history: &warmHistory{},
+		}
+		w := newWarmProgram(task)
+		w.proc, w.session.Clock = proc, new(clock.Pausable)
+		w.session.Clock.SetPaused(true)
+		time.AfterFunc(time.Hour, func() { w.session.Clock.SetPaused(false) })
+		began := time.Now()
+		go x.serveWithProcess(w)
+		if reason := <-proc.reason; time.Since(began) != time.Hour+askTimeout {
+			t.Errorf("stopped after %v: %s", time.Since(began), reason)
+		}
+	})
 }

@@ -149,7 +149,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.r.orphans.begin(t)
 	if spec.Timeout > 0 {
 		t.mu.Lock()
-		t.timeout = time.AfterFunc(spec.Timeout, t.onTimeout)
+		t.stopTimeout = spec.Clock.AfterFunc(spec.Timeout, t.onTimeout)
 		t.mu.Unlock()
 	}
 	if sampleMemory {

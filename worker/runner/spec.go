@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -76,6 +77,8 @@ type Spec struct {
 	// Timeout is the longest time from the start of the process to its end.
 	// 0: none.
 	Timeout time.Duration
+	// Clock measures Timeout; nil: all time counts.
+	Clock *clock.Pausable
 	// Grace is the time between SIGTERM and SIGKILL. 0: DefaultGrace; below
 	// 0: SIGKILL at once.
 	Grace time.Duration

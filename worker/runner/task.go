@@ -36,10 +36,10 @@ type Task struct {
 	env    []string
 	dir    string
 	// Invariant: signals are sent only while exited is false, under mu.
-	exited   bool
-	killed   bool // SIGKILL was sent
-	timeout  *time.Timer
-	escalate *time.Timer
+	exited      bool
+	killed      bool   // SIGKILL was sent
+	stopTimeout func() // nil: it has no timeout
+	escalate    *time.Timer
 	// outlastedGrace: a process of the group still ran at the end of the grace.
 	outlastedGrace bool
 	// The peak memory in bytes that the sampler has seen, and when it reads it again.
@@ -198,8 +198,8 @@ func (t *Task) wait() Result {
 	// signal is sent any more.
 	t.mu.Lock()
 	t.exited = true
-	if t.timeout != nil {
-		t.timeout.Stop()
+	if t.stopTimeout != nil {
+		t.stopTimeout()
 	}
 	if t.escalate != nil {
 		t.escalate.Stop()

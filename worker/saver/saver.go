@@ -619,14 +619,14 @@ func (s *Saver) BeforeStop(stop func()) {
 }
 
 // BeforeTimeout arranges for the trigger to fire one grace period before the timeout of a task that
-// was started at the given time. The returned function cancels that.
-func (s *Saver) BeforeTimeout(startedAt time.Time) (cancel func() bool) {
+// was started at the given time, not counting the pauses of taskClock. The returned function cancels that.
+func (s *Saver) BeforeTimeout(taskClock *clock.Pausable, startedAt time.Time) (cancel func()) {
 	timeout := time.Duration(s.task.Spec.GetTimeoutMs()) * time.Millisecond
 	if s.trigger == nil || timeout <= 0 {
-		return func() bool { return false }
+		return func() {}
 	}
 	early := min(s.task.Grace, timeout/2)
-	return time.AfterFunc(time.Until(startedAt.Add(timeout-early)), func() { s.triggerFinalSave(early) }).Stop
+	return taskClock.AfterFunc(time.Until(startedAt.Add(timeout-early)), func() { s.triggerFinalSave(early) })
 }
 
 // finalSaveTime is how long a triggered save may take before the task is stopped: its grace, or half

@@ -255,6 +255,14 @@ func (c *Client) Stop(slot int, seq uint64, kill bool, reason string) error {
 	return c.send(kindStop, &supervisorv1.Stop{Slot: uint32(slot), Seq: seq, Kill: kill, Reason: reason})
 }
 
+// PauseTimeout stops or restarts the clock for the timeouts of a slot. An older supervisor lets it run.
+func (c *Client) PauseTimeout(slot int, paused bool) error {
+	if !c.welcome.GetPausesTimeouts() {
+		return nil
+	}
+	return c.send(kindPauseTimeout, &supervisorv1.PauseTimeout{Slot: uint32(slot), Paused: paused})
+}
+
 // SaveResult has the supervisor keep a result with task seq of a slot, until the task's exit is
 // acknowledged. It replaces an earlier one.
 func (c *Client) SaveResult(slot int, seq uint64, result *supervisorv1.TaskResult) error {

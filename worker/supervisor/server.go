@@ -294,7 +294,7 @@ func (s *server) refuse(conn net.Conn, reason string) {
 func (s *server) newWelcome(h *hello) *supervisorv1.Welcome {
 	return &supervisorv1.Welcome{
 		Version: h.version(), Generation: s.generation, Pid: uint32(os.Getpid()), Identity: s.cfg.Identity, Program: s.cfg.Program,
-		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images,
+		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images, PausesTimeouts: true,
 	}
 }
 
@@ -377,6 +377,7 @@ func (s *server) detach(why error) {
 	running := 0
 	for _, sl := range s.slots {
 		sl.disconnect()
+		sl.clock.SetPaused(false)
 		if sl.running != nil {
 			running++
 		}
@@ -434,6 +435,8 @@ func (s *server) handleControl(f frame) error {
 		return handle(s, f, s.renewLease)
 	case kindRenewPermits:
 		return handle(s, f, s.renewPermits)
+	case kindPauseTimeout:
+		return handle(s, f, s.pauseTimeout)
 	case kindShutdown:
 		go s.shutdown() // this goroutine keeps reading until shutdown wakes it
 		return nil
@@ -461,6 +464,13 @@ func handle[T any, M interface {
 func (s *server) stopTask(m *supervisorv1.Stop) {
 	if m.GetSlot() <= maxSlot {
 		s.slot(int(m.GetSlot())).stop(m.GetSeq(), m.GetKill(), m.GetReason())
+	}
+}
+
+// pauseTimeout is called under mu.
+func (s *server) pauseTimeout(m *supervisorv1.PauseTimeout) {
+	if m.GetSlot() <= maxSlot {
+		s.slot(int(m.GetSlot())).clock.SetPaused(m.GetPaused())
 	}
 }
 

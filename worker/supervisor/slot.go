@@ -29,6 +29,8 @@ type slot struct {
 	confineErr error
 	// nextConn passes a new connection to the goroutine. Its capacity is one.
 	nextConn chan *slotConn
+	// clock measures the timeouts of its tasks.
+	clock clock.Pausable
 
 	// Guarded by server.mu.
 	conn    *slotConn  // nil: none
@@ -146,7 +148,7 @@ func (sl *slot) execute(run *runner.Slot, spawn *Spawn, c *slotConn) runner.Resu
 	if sl.confineErr != nil {
 		return runner.NotStarted(sl.confineErr)
 	}
-	p.Confine = sl.confine
+	p.Confine, p.Clock = sl.confine, &sl.clock
 	var err error
 	if p.Stdout, err = openOutput(spawn.Stdout); err != nil {
 		return runner.NotStarted(err)

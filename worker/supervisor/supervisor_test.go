@@ -447,3 +447,29 @@ func TestVersions(t *testing.T) {
 		t.Errorf("slot of an earlier agent: %v", err)
 	}
 }
+
+func TestTimeoutIsPausedUntilTheAgentDetaches(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, time.Minute)
+	l := h.openSlot(0, 0)
+	h.start(l, h.spawn("exec sleep 1000"))
+	if err := errors.Join(h.c.PauseTimeout(0, true), h.c.Stop(0, h.seq, true, "")); err != nil {
+		t.Fatal(err)
+	}
+	h.wait(l) // the stop has arrived, and so has the pause
+	run := func(script string) volleyv1.Outcome {
+		s := h.spawn(script)
+		s.Spec.Timeout = time.Millisecond
+		h.start(l, s)
+		return h.wait(l).Outcome
+	}
+	if got := run("sleep 0.1"); got != volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		t.Errorf("during the pause: %v", got)
+	}
+	h.close()
+	h.attach()
+	l = h.openSlot(0, 0)
+	if got := run("exec sleep 60"); got != volleyv1.Outcome_OUTCOME_TIMED_OUT {
+		t.Errorf("after it: %v", got)
+	}
+}

@@ -55,6 +55,7 @@ const (
 	kindStarted      = 11
 	kindRunBeside    = 12
 	kindRenewPermits = 13
+	kindPauseTimeout = 14
 )
 
 var errMalformed = errors.New("supervisor: malformed message")

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
 // maxAsks limits how often a program may ask ahead.
@@ -49,6 +51,9 @@ type Status struct {
 
 // Session is the worker's side of the protocol with one process. It is safe for concurrent use.
 type Session struct {
+	// Clock is that of Status.Since; nil: real time. It is set before the first call.
+	Clock *clock.Pausable
+
 	changed chan struct{}
 
 	mu                    sync.Mutex
@@ -296,7 +301,7 @@ func (s *Session) noteProgress() {
 		q.hasFetched, s.progressed = false, true
 	}
 	if s.progressed {
-		s.since, s.progressed = time.Now(), false
+		s.since, s.progressed = s.Clock.Now(), false
 	}
 	if q := s.queue; q != nil && (q.IsComplete() || q.err != nil) {
 		s.notify()
@@ -355,7 +360,7 @@ func (s *Session) noteReading() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.hasAsked {
-		s.hasAsked, s.since = true, time.Now()
+		s.hasAsked, s.since = true, s.Clock.Now()
 		s.notify()
 	}
 }

@@ -127,7 +127,7 @@ var jobFields = []field[jobSpec]{
 		doc: "How many tasks, or records of a map, may fail their last attempt. One more terminates the job; what is done stays done. Without it the job runs on.",
 	},
 	{
-		key: "timeout", typ: "duration", doc: "Longest time of one attempt, from the start of its process.", example: "timeout: 10m",
+		key: "timeout", typ: "duration", doc: "Longest time of one attempt, from the start of its process, without its waits for permits.", example: "timeout: 10m",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.TimeoutMs, _ = d.duration(n, path) },
 	},
 	{

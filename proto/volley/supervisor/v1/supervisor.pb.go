@@ -874,12 +874,11 @@ func (x *Stop) GetReason() string {
 	return ""
 }
 
-// PauseTimeout stops or restarts the clock of Spawn.timeout_ns. A pause ends when its agent detaches.
+// PauseTimeout stops or restarts a slot's clock for Spawn.timeout_ns. A pause ends when its agent detaches.
 type PauseTimeout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot" json:"slot,omitempty"`
-	Seq           uint64                 `protobuf:"varint,2,opt,name=seq" json:"seq,omitempty"`
-	Paused        bool                   `protobuf:"varint,3,opt,name=paused" json:"paused,omitempty"`
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -917,13 +916,6 @@ func (*PauseTimeout) Descriptor() ([]byte, []int) {
 func (x *PauseTimeout) GetSlot() uint32 {
 	if x != nil {
 		return x.Slot
-	}
-	return 0
-}
-
-func (x *PauseTimeout) GetSeq() uint64 {
-	if x != nil {
-		return x.Seq
 	}
 	return 0
 }
@@ -1811,11 +1803,10 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"L\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\":\n" +
 	"\fPauseTimeout\x12\x12\n" +
-	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x16\n" +
-	"\x06paused\x18\x03 \x01(\bR\x06paused\"l\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"l\n" +
 	"\n" +
 	"SaveResult\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
