@@ -6,7 +6,7 @@
 //
 // Resolve and OpenLayer use go-containerregistry for names and tokens.
 // They make the requests themselves, because that library cannot resume a
-// layer. They try again after a passing failure, give up on a registry that
+// layer. They try again after a passing failure or the pause of a Retry-After, give up on a registry that
 // sends nothing, and use plain HTTP only on the loopback interface or for the
 // registries in VOLLEY_PLAIN_HTTP_REGISTRIES. Whatever is read is checked
 // against its digest: the reader of a layer fails instead of ending.

@@ -17,7 +17,7 @@ import (
 // is from Login, or empty for this user's. A broken transfer goes on where it was.
 func OpenLayer(ctx context.Context, repository, login string, layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
 	pauses := []time.Duration{200 * time.Millisecond, time.Second, 4 * time.Second}
-	return openLayer(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, onWorker: true}, repository, login, layer)
+	return openLayer(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, patience: 5 * time.Minute, onWorker: true}, repository, login, layer)
 }
 
 func openLayer(ctx context.Context, n network, repository, login string, layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
@@ -39,8 +39,8 @@ type download struct {
 	layer    *volleyv1.ImageLayer
 	body     io.ReadCloser // nil between requests
 	offset   int64
-	// failures counts the requests that have failed since the last byte came.
-	failures int
+	// retries are those since the last byte came.
+	retries retries
 }
 
 // open asks for the bytes from offset on.
@@ -73,10 +73,9 @@ func (d *download) Read(p []byte) (int, error) {
 		if d.offset >= d.layer.GetSize() || d.body != nil {
 			return 0, io.EOF
 		}
-		if err := d.registry.pauseAfter(d.ctx, d.failures, err); err != nil {
+		if err := d.registry.pauseAfter(d.ctx, &d.retries, err); err != nil {
 			return 0, fmt.Errorf("the download stopped after %d of %d bytes: %w", d.offset, d.layer.GetSize(), err)
 		}
-		d.failures++
 	}
 }
 
@@ -92,7 +91,7 @@ func (d *download) readOnce(p []byte) (int, error) {
 	}
 	n, err := d.body.Read(p)
 	if d.offset += int64(n); n > 0 {
-		d.failures = 0
+		d.retries = retries{}
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		_ = d.Close() // only read

@@ -50,7 +50,14 @@ type descriptor struct {
 	Size              int64
 	Platform          platform
 	Annotations       map[string]string
+	ArtifactType      string `json:",omitempty"`
 }
+
+// imageConfigTypes are the media types that the configuration of an image has.
+var imageConfigTypes = []string{"application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json", "application/octet-stream", ""}
+
+// artifactError is the error for a manifest of something that cannot run. An index may list that beside its images.
+type artifactError struct{ error }
 
 type platform struct{ OS, Architecture, Variant string }
 
@@ -199,7 +206,7 @@ func readIndex(ctx context.Context, from blobSource, data []byte, depth int) ([]
 				found[i][0].Platform = d.Platform.String()
 			}
 			// Mirrors and `docker save` keep the whole index, but only some of its platforms.
-			if errors.Is(err, fs.ErrNotExist) {
+			if _, isArtifact := errors.AsType[artifactError](err); isArtifact || errors.Is(err, fs.ErrNotExist) {
 				found[i], missing[i], err = nil, err, nil
 			}
 			return err
@@ -215,22 +222,23 @@ func readIndex(ctx context.Context, from blobSource, data []byte, depth int) ([]
 	return variants, nil
 }
 
-// chooseManifests drops attestations, which have the platform unknown/unknown
+// chooseManifests drops artifacts and what is no manifest, also attestations, which have the platform unknown/unknown
 // (BuildKit 0.11, docs/attestations/attestation-storage.md), and sorts by rank.
 func chooseManifests(all []descriptor) []descriptor {
 	all = slices.DeleteFunc(all, func(d descriptor) bool {
 		return d.Platform.OS == "unknown" || d.Annotations["vnd.docker.reference.type"] != "" ||
-			d.Annotations["io.containerd.manifest.subject"] != ""
+			d.Annotations["io.containerd.manifest.subject"] != "" || !slices.Contains(imageConfigTypes, d.ArtifactType) || !strings.Contains(manifestTypes, d.MediaType)
 	})
+	for i := range all {
+		all[i].ArtifactType = "" // it is no part of the digest that describeLayout makes of entries
+	}
 	slices.SortStableFunc(all, func(a, b descriptor) int { return cmp.Compare(a.Platform.rank(), b.Platform.rank()) })
 	return all
 }
 
 func readVariant(ctx context.Context, from blobSource, m *manifest) (*volleyv1.ImageVariant, error) {
-	switch m.Config.MediaType {
-	case "application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json", "application/octet-stream", "":
-	default:
-		return nil, fmt.Errorf("it is no container image, but an artifact of the type %.100q", m.Config.MediaType)
+	if !slices.Contains(imageConfigTypes, m.Config.MediaType) {
+		return nil, artifactError{fmt.Errorf("it is no container image, but an artifact of the type %.100q", m.Config.MediaType)}
 	}
 	data, err := readVerified(ctx, from.readConfig, m.Config.Digest)
 	if err != nil {
@@ -249,7 +257,7 @@ func readVariant(ctx context.Context, from blobSource, m *manifest) (*volleyv1.I
 			return nil, err
 		}
 		if !strings.Contains(d.MediaType, ".tar") || strings.HasSuffix(d.MediaType, "+encrypted") {
-			return nil, fmt.Errorf("layer %s has the type %.100q, which Volley cannot unpack", imagespec.ShortDigest(d.Digest), d.MediaType)
+			return nil, artifactError{fmt.Errorf("layer %s has the type %.100q, which Volley cannot unpack", imagespec.ShortDigest(d.Digest), d.MediaType)}
 		}
 		if !from.hasLayer(d.Digest) {
 			return nil, &notFoundError{fmt.Sprintf("layer %s is missing", imagespec.ShortDigest(d.Digest))}

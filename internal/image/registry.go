@@ -41,6 +41,8 @@ type network struct {
 	stallTimeout time.Duration
 	// pauses come before the second try of a request, the third, and so on.
 	pauses []time.Duration
+	// patience bounds the sum of the pauses that a registry may ask of one request, beside those.
+	patience time.Duration
 	// onWorker says that this process's logins are not those of the user who reads its errors.
 	onWorker bool
 }
@@ -181,30 +183,60 @@ func (r *registry) hasLayer(string) bool { return true }
 // retry calls try until it succeeds, fails for good, or the pauses are used up.
 // Its error is for users.
 func (r *registry) retry(ctx context.Context, try func() error) error {
-	for failures := 0; ; failures++ {
+	var past retries
+	for {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if err := r.pauseAfter(ctx, failures, err); err != nil {
+		if err := r.pauseAfter(ctx, &past, err); err != nil {
 			return err
 		}
 	}
 }
 
+// retries is what one request has used up of network.pauses and network.patience.
+type retries struct {
+	pauses int
+	waited time.Duration
+}
+
+// choosePause returns the time until the next try, or the error for users if there is none.
+func (r *registry) choosePause(past *retries, err error) (time.Duration, error) {
+	asked := time.Until(time.UnixMilli(r.guard.pausedUntil.Load()))
+	// A rate limit that names no pause may last for hours, so it gets only a part of the patience.
+	if asked <= 0 && statusOf(err) == http.StatusTooManyRequests && past.waited < r.patience/8 {
+		asked = past.waited + time.Second
+	}
+	_, noAddress := errors.AsType[*net.DNSError](err)
+	switch {
+	case !mayPass(err) && !noAddress:
+		return 0, r.explain(err)
+	case !mayPass(err), asked <= 0 && past.pauses == len(r.pauses):
+		return 0, &unreachableError{r.explain(err)}
+	case asked <= 0:
+		past.pauses++
+		return r.pauses[past.pauses-1], nil
+	}
+	pause := max(asked, time.Second)
+	past.waited += pause
+	if past.waited > r.patience {
+		return 0, &unreachableError{fmt.Errorf("%w; it asks for a pause of %v, and Volley waits at most %v in all", r.explain(err), pause.Round(time.Second), r.patience)}
+	}
+	return pause, nil
+}
+
 // pauseAfter waits for the next try, or returns the error for users if there is none.
-func (r *registry) pauseAfter(ctx context.Context, earlierFailures int, err error) error {
+func (r *registry) pauseAfter(ctx context.Context, past *retries, failure error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if earlierFailures >= len(r.pauses) || !mayPass(err) {
-		if _, noAddress := errors.AsType[*net.DNSError](err); noAddress || mayPass(err) {
-			return &unreachableError{r.explain(err)}
-		}
-		return r.explain(err)
+	pause, err := r.choosePause(past, failure)
+	if err != nil {
+		return err
 	}
 	select {
-	case <-time.After(r.pauses[earlierFailures]):
+	case <-time.After(pause):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -411,3 +411,81 @@ func TestRedirects(t *testing.T) {
 		}
 	}
 }
+
+func TestRegistryAsksForPause(t *testing.T) {
+	withoutLogins(t)
+	layer := layerWith("x")
+	for _, tt := range []struct {
+		path             string
+		status, refusals int
+		retryAfter, want string
+		waited           time.Duration
+	}{
+		{layer.Digest(), 429, 1, "9", "<nil>", 9 * time.Second},
+		{layer.Digest(), 503, 1, "Sat, 01 Jan 2000 00:00:40 GMT", "<nil>", 40 * time.Second},
+		{"/token", 429, 6, "2", "<nil>", 12 * time.Second},
+		{"/v2/", 429, 1, "3", "<nil>", 3 * time.Second},
+		{layer.Digest(), 429, 4, "", "<nil>", 15 * time.Second},
+		{layer.Digest(), 429, 99, "", "rate limit", 15 * time.Second},
+		{layer.Digest(), 429, 99, "25", "waits at most 1m0s", 50 * time.Second},
+		{layer.Digest(), 429, 1, "3600", "a pause of 1h0m0s", 0},
+		{layer.Digest(), 404, 1, "9", "does not have it", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := inMemory(func(w http.ResponseWriter, req *http.Request) {
+				switch {
+				case strings.HasSuffix(req.URL.Path, tt.path) && tt.refusals > 0:
+					tt.refusals--
+					w.Header().Set("Retry-After", tt.retryAfter)
+					w.WriteHeader(tt.status)
+				case req.URL.Path == "/v2/":
+					w.Header().Set("WWW-Authenticate", `Bearer realm="https://registry.test/token"`)
+					w.WriteHeader(http.StatusUnauthorized)
+				default:
+					fmt.Fprint(w, `{"token": "t"}`)
+				}
+			})
+			n.patience = time.Minute
+			start := time.Now()
+			body, err := openLayer(t.Context(), n, "registry.test/app", "", described(layer))
+			if err == nil {
+				err = body.Close()
+			}
+			wantError(t, err, tt.want)
+			if waited := time.Since(start); waited != tt.waited {
+				t.Errorf("%+v: waited %v", tt, waited)
+			}
+		})
+	}
+}
+
+func TestArtifactsInIndex(t *testing.T) {
+	withoutLogins(t)
+	blobs := map[string]string{}
+	store := func(text string) string {
+		digest := digestOf([]byte(text))
+		blobs[digest] = text
+		return digest
+	}
+	entry := func(fields, configType, layerType string) string {
+		digest := store(fmt.Sprintf(`{"config": {"mediaType": %q, "digest": %q}, "layers": [{"mediaType": %q, "digest": %q, "size": 1}]}`,
+			configType, store(`{"os": "linux", "architecture": "amd64"}`), layerType, store(fields+configType+layerType)))
+		return fmt.Sprintf(`{%s "digest": %q, "platform": {"os": "linux", "architecture": "amd64"}}`, fields, digest)
+	}
+	n := inMemory(func(w http.ResponseWriter, req *http.Request) { fmt.Fprint(w, blobs[filepath.Base(req.URL.Path)]) })
+	image := entry("", "", "layer.tar")
+	for _, artifact := range []string{
+		entry(`"artifactType": "application/vnd.amazon.soci.index.v2+json",`, "", "layer.tar"),
+		entry(`"mediaType": "application/xml",`, "", "layer.tar"),
+		entry("", "application/vnd.oci.empty.v1+json", "layer.tar"),
+		entry("", "", "application/vnd.in-toto+json"),
+	} {
+		for _, list := range []string{image + "," + artifact, artifact + "," + image, artifact} {
+			blobs["1"] = `{"manifests": [` + list + `]}`
+			img, err := resolve(t.Context(), n, cache(""), "registry.test/app:1")
+			if (err != nil) != (list == artifact) || err == nil && img.GetVariants()[0].GetLayers()[0].GetDigest() != store("layer.tar") {
+				t.Errorf("%s: %v, %v", list, img, err)
+			}
+		}
+	}
+}

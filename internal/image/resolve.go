@@ -27,7 +27,7 @@ func Resolve(ctx context.Context, image string) (*volleyv1.Image, error) {
 	}
 	// A user waits for this.
 	pauses := []time.Duration{200 * time.Millisecond, time.Second}
-	return resolve(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses}, c, image)
+	return resolve(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, patience: time.Minute}, c, image)
 }
 
 // descriptionCache has what was last found out about a name.

@@ -89,7 +89,7 @@ func (r *Resolver) lookUp(ctx context.Context, key, image string, anyAddress boo
 		return last.image, last.err
 	}
 	r.setUp.Do(func() { r.slots, r.public = make(chan struct{}, maxLookups), newPublicTransport() })
-	n := network{transport: r.public, stallTimeout: StallTimeout, pauses: []time.Duration{200 * time.Millisecond, time.Second}}
+	n := network{transport: r.public, stallTimeout: StallTimeout, pauses: []time.Duration{200 * time.Millisecond, time.Second}, patience: resolveTimeout - 2*time.Second}
 	if anyAddress {
 		n.transport = http.DefaultTransport
 	}

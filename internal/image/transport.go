@@ -14,7 +14,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/retryafter"
 )
 
 // PlainHTTPVariable names the environment variable that lists registries without
@@ -36,6 +39,8 @@ type guard struct {
 	stallTimeout time.Duration
 	// The registry is on this machine, or listed in PlainHTTPVariable.
 	loopback, listed bool
+	// pausedUntil is the end of the last Retry-After, in Unix milliseconds. The errors of go-containerregistry have no headers.
+	pausedUntil atomic.Int64
 }
 
 func newGuard(registry string, n network) *guard {
@@ -102,6 +107,9 @@ func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {
 			err = plainError{err}
 		}
 		return nil, err
+	}
+	if pause := retryafter.Parse(resp.Header, time.Now(), 24*time.Hour); pause > 0 && resp.StatusCode >= http.StatusBadRequest {
+		g.pausedUntil.Store(time.Now().Add(pause).UnixMilli())
 	}
 	w.body, resp.Body = resp.Body, w
 	return resp, nil
