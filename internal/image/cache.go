@@ -23,6 +23,7 @@ type description struct {
 	// Layers has, by digest, the file of each layer of a local image. wholePath: the path itself.
 	Layers   map[string]string
 	Warnings []string
+	EnvFiles []envFile
 }
 
 // cache is a directory with the last description of each name. Empty: there is
@@ -33,7 +34,7 @@ func newCache(dir string) cache {
 	if dir == "" {
 		return ""
 	}
-	return cache(filepath.Join(dir, "images-2"))
+	return cache(filepath.Join(dir, "images-3"))
 }
 
 func (c cache) path(key string) string {

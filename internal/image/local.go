@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -35,10 +37,11 @@ type Local struct {
 	// Warnings are for the user.
 	Warnings []string
 
-	path   string
-	isDir  bool
-	cache  cache
-	layers map[string]string // as description.Layers
+	path     string
+	isDir    bool
+	cache    cache
+	layers   map[string]string // as description.Layers
+	envFiles []envFile
 
 	// ctx ends with Close.
 	ctx    context.Context
@@ -64,7 +67,7 @@ func open(ctx context.Context, path string, c cache, settled time.Time) (*Local,
 	d, err := l.describe(ctx, file, choice, settled)
 	if err == nil {
 		l.Image, l.Tags, l.Warnings, l.layers = d.Image, d.Tags, d.Warnings, d.Layers
-		l.Image.Name = path
+		l.Image.Name, l.envFiles = path, d.EnvFiles
 		err = imagespec.Validate(l.Image)
 	}
 	if l.isDir && errors.Is(err, fs.ErrPermission) {
@@ -75,6 +78,17 @@ func open(ctx context.Context, path string, c cache, settled time.Time) (*Local,
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return l, nil
+}
+
+// ForJob returns Image and Warnings for a job with these variables, which the scripts of a root directory may use.
+// A value is nil if it is secret, or not the same for all tasks.
+func (l *Local) ForJob(variables map[string]*string) (img *volleyv1.Image, warnings []string) {
+	if len(l.envFiles) == 0 {
+		return l.Image, l.Warnings
+	}
+	img = proto.CloneOf(l.Image)
+	img.Variants[0].Env, warnings = evaluateEnvFiles(l.envFiles, variables)
+	return img, warnings
 }
 
 // splitChoice splits PATH:NAME. Both may contain colons; the longest path that exists counts.

@@ -23,12 +23,18 @@ var apptainerOwnScripts = []string{"01-base.sh", "94-appsbase.sh", "95-apps.sh",
 // rootEnv collects the ENV that other runtimes keep in files of a root directory. It executes nothing.
 type rootEnv struct {
 	values   map[string]string
+	ofJob    map[string]*string // see Local.ForJob
 	warnings []string
 }
 
-// readRootEnv returns NAME=VALUE, sorted, and a warning for each file that has more than Volley can read.
-func readRootEnv(f *files) (env, warnings []string, err error) {
-	e := &rootEnv{values: map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+// envFile is a file of a root directory that sets variables.
+type envFile struct {
+	Name string
+	Text []byte
+}
+
+// readEnvFiles returns the files in the order in which they apply.
+func readEnvFiles(f *files) (found []envFile, _ error) {
 	sources := []string{"ch/environment"} // Charliecloud 0.30, lib/build.py
 	// Elsewhere /etc/environment is for logins. enroot 3.4 writes it together with this /etc/rc (src/docker.sh).
 	if rc, _ := f.read("etc/rc"); bytes.Contains(rc, []byte("&& unset OLDPWD")) {
@@ -43,17 +49,36 @@ func readRootEnv(f *files) (env, warnings []string, err error) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			return nil, nil, fmt.Errorf("read the variables in /%s: %w", name, err)
-		case path.Ext(name) == ".sh":
-			e.warn(name, e.readScript(text))
+			return nil, fmt.Errorf("read the variables in /%s: %w", name, err)
 		default:
-			e.warn(name, e.readLines(text))
+			found = append(found, envFile{name, text})
+		}
+	}
+	return found, nil
+}
+
+// evaluateEnvFiles returns NAME=VALUE, sorted, and warnings of what Volley cannot read or has to guess.
+func evaluateEnvFiles(files []envFile, ofJob map[string]*string) (env, warnings []string) {
+	e := &rootEnv{ofJob: ofJob, values: map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	for _, f := range files {
+		if path.Ext(f.Name) == ".sh" {
+			e.warn(f.Name, e.readScript(f.Text))
+		} else {
+			e.warn(f.Name, e.readLines(f.Text))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.values)) {
 		env = append(env, name+"="+e.values[name])
 	}
-	return env, e.warnings, nil
+	return env, e.warnings
+}
+
+// lookUp returns the value of a variable so far. The job's wins.
+func (e *rootEnv) lookUp(name string) string {
+	if value := e.ofJob[name]; value != nil {
+		return *value
+	}
+	return e.values[name]
 }
 
 func (e *rootEnv) warn(file string, skipped []string) {
@@ -98,22 +123,26 @@ func (e *rootEnv) readScript(text []byte) (skipped []string) {
 
 // assign reports whether it could make all assignments.
 func (e *rootEnv) assign(assignments []*syntax.Assign) bool {
-	config := &expand.Config{Env: expand.FuncEnviron(func(name string) string { return e.values[name] })}
+	config := &expand.Config{Env: expand.FuncEnviron(e.lookUp)}
 	for _, a := range assignments {
 		if a.Name == nil || a.Append || a.Index != nil || a.Array != nil {
 			return false
 		}
-		if a.Naked { // export NAME
+		if a.Naked || e.ofJob[a.Name.Value] != nil { // export NAME, or the job replaces it
 			continue
 		}
 		value := ""
 		if a.Value != nil {
-			if !e.isKnown(a.Value, a.Name.Value) {
+			guessed, isKnown := e.inspectValue(a.Value, a.Name.Value)
+			if !isKnown {
 				return false
 			}
 			var err error
 			if value, err = expand.Literal(config, a.Value); err != nil {
 				return false
+			}
+			if _, isOfJob := e.ofJob[a.Name.Value]; guessed != "" && !isOfJob {
+				e.warnings = append(e.warnings, fmt.Sprintf("%s is %.100q for all tasks: the image makes it of $%s, which is not known before they start; set %[1]s in `env`", a.Name.Value, value, guessed))
 			}
 		}
 		e.values[a.Name.Value] = value
@@ -121,9 +150,10 @@ func (e *rootEnv) assign(assignments []*syntax.Assign) bool {
 	return true
 }
 
-// isKnown reports whether the value for a variable needs no command, and no variable of the running task, such as HOME.
-func (e *rootEnv) isKnown(value *syntax.Word, variable string) bool {
-	known := true
+// inspectValue reports whether the value for a variable needs no command, and no variable of the running task, such as HOME.
+// guessed names such a variable that has a default.
+func (e *rootEnv) inspectValue(value *syntax.Word, variable string) (guessed string, known bool) {
+	known = true
 	syntax.Walk(value, func(n syntax.Node) bool {
 		switch n := n.(type) {
 		case *syntax.CmdSubst, *syntax.ProcSubst, *syntax.ArithmExp:
@@ -136,9 +166,11 @@ func (e *rootEnv) isKnown(value *syntax.Word, variable string) bool {
 			}
 		case *syntax.ParamExp:
 			_, isSet := e.values[n.Param.Value]
-			known = known && (isSet || n.Param.Value == variable || n.Exp != nil)
+			if fixed, isOfJob := e.ofJob[n.Param.Value]; fixed == nil && (isOfJob || !isSet) && n.Param.Value != variable {
+				guessed, known = n.Param.Value, known && (isSet || n.Exp != nil)
+			}
 		}
 		return known
 	})
-	return known
+	return guessed, known
 }

@@ -141,10 +141,31 @@ func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volley
 	if il.local, err = project.Remember(il.o.cache, "local image", name, func() (*image.Local, error) { return image.Open(ctx, name, il.o.CacheDir) }); err != nil {
 		return nil, err
 	}
-	for _, warning := range il.local.Warnings {
+	img, warnings := il.local.ForJob(il.variablesOfJob())
+	for _, warning := range warnings {
 		il.report.warn(n.diag(key, warning, ""))
 	}
-	return il.local.Image, nil
+	return img, nil
+}
+
+// variablesOfJob returns the argument of image.Local.ForJob.
+func (il *imageLoader) variablesOfJob() map[string]*string {
+	variables := map[string]*string{}
+	for _, v := range il.spec.GetEnv() {
+		variables[v.GetName()] = nil
+		if value, ok := literalWord(v.GetValue()); ok && len(il.report.late.placeholdersIn(value)) == 0 {
+			variables[v.GetName()] = &value
+		}
+	}
+	for _, group := range il.spec.GetMultiNode().GetGroups() {
+		for _, v := range group.GetEnv() {
+			variables[v.GetName()] = nil
+		}
+	}
+	for _, s := range il.spec.GetSecrets() {
+		variables[s.GetName()] = nil
+	}
+	return variables
 }
 
 // findLoaded returns the image that the cluster keeps under a name, or nil.
@@ -238,8 +259,12 @@ func (il *imageLoader) checkVariables(env *node, at string) {
 	if env == nil {
 		return
 	}
+	img := il.spec.GetContainer().GetImage()
+	if il.local != nil {
+		img = il.local.Image // without the job's variables
+	}
 	ofImage := make(map[string]string)
-	for _, item := range il.spec.GetContainer().GetImage().GetVariants()[0].GetEnv() {
+	for _, item := range img.GetVariants()[0].GetEnv() {
 		name, value, _ := strings.Cut(item, "=")
 		ofImage[name] = value
 	}
