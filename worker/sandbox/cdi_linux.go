@@ -102,8 +102,8 @@ func readGPUEdits(path string, uuids []string) ([]cdi.ContainerEdits, error) {
 
 // gpuDriver is the effect of CDI's edits on an image.
 //
-// Hooks are not run: they would run as root on files that a job has chosen. What two of NVIDIA's do is done
-// here (Container Toolkit 1.18, cmd/nvidia-cdi-hook/README.md): create-symlinks, and update-ldcache, which
+// Hooks are not run: they would run as root on files that a job has chosen. What three of NVIDIA's do is done
+// here (Container Toolkit 1.18, cmd/nvidia-cdi-hook/README.md): create-symlinks, enable-cuda-compat, and update-ldcache, which
 // also gives each library a link of its SONAME. The others are ignored.
 type gpuDriver struct {
 	env    []string
@@ -111,6 +111,7 @@ type gpuDriver struct {
 	links  []addedFile
 	// libraryDirs are those whose libraries the loader is to find.
 	libraryDirs []string
+	compat      cudaCompat
 }
 
 func newGPUDriver(edits []cdi.ContainerEdits) (*gpuDriver, error) {
@@ -158,6 +159,10 @@ func (d *gpuDriver) addHook(args []string) {
 			d.libraryDirs = append(d.libraryDirs, filepath.Clean(dir))
 		}
 	}
+	if slices.Contains(args, "enable-cuda-compat") {
+		d.compat.driverMajor = parseMajorVersion(cmp.Or(flagValues(args, "--host-driver-version")...))
+		d.compat.dir = cmp.Or(append(flagValues(args, "--cuda-compat-container-root"), "/usr/local/cuda/compat")...)
+	}
 	if slices.Contains(args, "create-symlinks") {
 		for _, link := range flagValues(args, "--link") {
 			if target, path, ok := strings.Cut(link, "::"); ok && target != "" && filepath.IsAbs(path) && !IsWithin(path, devDir) {
@@ -182,7 +187,7 @@ func flagValues(args []string, flag string) (values []string) {
 // files returns the links, and the image's cache of libraries with those of the driver in it.
 func (d *gpuDriver) files(image tree) ([]addedFile, error) {
 	files := slices.Clone(d.links)
-	var entries []ldCacheEntry
+	entries := d.librariesInMountedDirs()
 	flagsOfDir := make(map[string]uint32)
 	for _, m := range d.mounts {
 		dir := filepath.Dir(m.Target)
@@ -208,8 +213,42 @@ func (d *gpuDriver) files(image tree) ([]addedFile, error) {
 	if len(entries) == 0 {
 		return files, nil
 	}
+	entries, compatFiles := d.compat.replaceLibraries(image, entries)
+	settings, settingsErr := d.ldconfigFiles(image)
 	cache, err := image.readFile(ldCachePath)
-	return append(files, addedFile{Path: ldCachePath, Data: addToLDCache(cache, entries)}), err
+	return append(slices.Concat(files, compatFiles, settings), addedFile{Path: ldCachePath, Data: addToLDCache(cache, entries)}), cmp.Or(settingsErr, err)
+}
+
+// librariesInMountedDirs returns the libraries of a driver that is mounted as a whole, with its links.
+func (d *gpuDriver) librariesInMountedDirs() (entries []ldCacheEntry) {
+	for _, dir := range d.libraryDirs {
+		i := slices.IndexFunc(d.mounts, func(m runner.Mount) bool { return IsWithin(dir, m.Target) })
+		if i < 0 {
+			continue
+		}
+		paths, _ := filepath.Glob(filepath.Join(d.mounts[i].Source, strings.TrimPrefix(dir, d.mounts[i].Target), "lib*.so*")) // or there are none
+		for _, path := range paths {
+			if _, flags := describeLibrary(path); flags != 0 {
+				entries = append(entries, ldCacheEntry{flags: flags, name: filepath.Base(path), path: filepath.Join(dir, filepath.Base(path))})
+			}
+		}
+	}
+	return entries
+}
+
+// ldconfigFiles keep the driver in the cache when a task runs ldconfig, as package managers do.
+func (d *gpuDriver) ldconfigFiles(image tree) ([]addedFile, error) {
+	// The image's system directory is searched anyway, and must stay behind /usr/local/lib.
+	dirs := slices.DeleteFunc(slices.Clone(d.libraryDirs), func(dir string) bool {
+		_, _, hasLibc := image.lstat(dir + "/libc.so.6")
+		return hasLibc
+	})
+	files := []addedFile{{Path: ldConfigPath + ".d/00-nvcr-volley.conf", Data: []byte(strings.Join(dirs, "\n") + "\n")}}
+	config, err := image.readFile(ldConfigPath)
+	if !bytes.Contains(config, []byte("ld.so.conf.d/*")) {
+		files = append(files, addedFile{Path: ldConfigPath, Data: append([]byte("include "+ldConfigPath+".d/*-volley.conf\n"), config...)})
+	}
+	return files, err
 }
 
 // describeLibrary returns the SONAME of a library, if it has one, and its flags in the loader's cache; 0: it is

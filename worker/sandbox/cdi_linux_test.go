@@ -95,3 +95,36 @@ func TestLDCache(t *testing.T) {
 		}
 	}
 }
+
+func TestDriverLibrariesInImage(t *testing.T) {
+	root, node := t.TempDir(), t.TempDir()
+	putFile(t, root+"/usr/local/cuda-13/compat/libcuda.so.580.65.06", "", 0o644)
+	putFile(t, root+"/other/libcuda.so.600.1", "", 0o644)
+	putFile(t, root+"/usr/lib/libc.so.6", "", 0o644)
+	must(t, os.Symlink("/usr/local/cuda-13", root+"/usr/local/cuda"))
+	must(t, os.Symlink("/bin/sh", node+"/libcuda.so.1")) // any file for this processor
+	image, err := openTree(root)
+	must(t, err)
+	defer image.close()
+	for hook, want := range map[string]string{
+		"enable-cuda-compat --host-driver-version=535.183.01":                                "/usr/local/cuda/compat/libcuda.so.580.65.06",
+		"enable-cuda-compat --host-driver-version 535.1 --cuda-compat-container-root /other": "/other/libcuda.so.600.1",
+		"enable-cuda-compat --host-driver-version=580.1":                                     "/driver/libcuda.so.1",
+		"enable-cuda-compat --host-driver-version=1000.1":                                    "/driver/libcuda.so.1",
+		"enable-cuda-compat": "/driver/libcuda.so.1",
+		"chmod":              "/driver/libcuda.so.1",
+	} {
+		d := &gpuDriver{mounts: []runner.Mount{{Source: node, Target: "/driver"}}, libraryDirs: []string{"/usr/lib", "/driver"}}
+		d.addHook(strings.Fields(hook))
+		files, err := d.files(image)
+		must(t, err)
+		slices.SortFunc(files, func(a, b addedFile) int { return strings.Compare(a.Path, b.Path) })
+		cache := slices.DeleteFunc(parseLDCache(files[0].Data), func(e ldCacheEntry) bool { return e.name != "libcuda.so.1" })
+		if len(cache) != 1 || cache[0].path != want {
+			t.Errorf("%s: the cache has %v, want %s", hook, cache, want)
+		}
+		if !strings.HasPrefix(string(files[1].Data), "include ") || string(files[2].Data) != filepath.Dir(want)+"\n" {
+			t.Errorf("%s: ldconfig would not find %s first by %q", hook, want, files[1:])
+		}
+	}
+}

@@ -18,6 +18,7 @@ import (
 // offsets of name and path from the header, an unused word, and 64 bits of processor features.
 const (
 	ldCachePath   = "/etc/ld.so.cache"
+	ldConfigPath  = "/etc/ld.so.conf"
 	ldCacheMagic  = "glibc-ld.so.cache1.1"
 	ldCacheHeader = 48 // bytes
 	ldCacheRecord = 24 // bytes
