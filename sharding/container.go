@@ -36,6 +36,8 @@ func CheckContainer(c *volleyv1.Container) error {
 		return fmt.Errorf("directory %.200q %s", c.GetDirectory(), wantCleanAbsolute)
 	case c.GetSharedMemoryBytes() < 0:
 		return fmt.Errorf("shared_memory_bytes %d must not be negative", c.GetSharedMemoryBytes())
+	case len(c.GetShownPaths()) > MaxMounts || slices.ContainsFunc(c.GetShownPaths(), func(p string) bool { return !isCleanAbsolute(p) }):
+		return fmt.Errorf("shown_paths may have %d entries, and each %s", MaxMounts, wantCleanAbsolute)
 	case len(c.GetMounts()) > MaxMounts:
 		return fmt.Errorf("mounts has %d entries, at most %d are allowed", len(c.GetMounts()), MaxMounts)
 	}

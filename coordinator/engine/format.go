@@ -92,6 +92,10 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Provenance = nil // later jobs judge it by the times of files, like one of an older client
 	}
+	if s := e.GetSubmit(); len(s.GetSpec().GetContainer().GetShownPaths()) > 0 && mayWrite(j, state.FormatProvenance) != nil {
+		s.Spec = proto.CloneOf(s.GetSpec())
+		s.Spec.Container.ShownPaths = nil // tasks need mounts for them
+	}
 	if s := e.GetSubmit(); len(s.GetSpec().GetInputs()) > 0 && mayWrite(j, state.FormatProjects) != nil {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Inputs = slices.DeleteFunc(s.Spec.Inputs, sharding.IsEmptyDir) // tasks have to make these directories themselves

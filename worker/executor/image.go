@@ -20,6 +20,8 @@ type Image struct {
 	held      *imagestore.Image
 	container runner.Container
 	samePaths []string // of the node, mounted at the same path
+	// shown are those of Container.shown_paths that cover nothing of the image.
+	shown []string
 	// submitDir is "VOLLEY_SUBMIT_DIR=…" if that directory is mounted. Otherwise the variable is not set:
 	// what a task wrote there would go into the image, and be lost without a word.
 	submitDir string
@@ -65,4 +67,15 @@ func hasRoomAt(root, dir string) bool {
 	names, _ := f.Readdirnames(1) // an empty directory gives io.EOF
 	info, err := f.Stat()
 	return err == nil && info.IsDir() && len(names) == 0
+}
+
+// hasEntry reports whether the files at root have anything at an absolute path, if only a link.
+func hasEntry(root, path string) bool {
+	files, err := os.OpenRoot(root)
+	if err != nil {
+		return false
+	}
+	defer files.Close() //nolint:errcheck // only read
+	_, err = files.Lstat(path[1:])
+	return err == nil
 }

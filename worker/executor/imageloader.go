@@ -101,6 +101,7 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 			im.submitDir = submitDirVariable + "=" + dir
 		}
 	}
+	im.shown = slices.DeleteFunc(slices.Clone(spec.GetShownPaths()), func(path string) bool { return im.shows(path) || !hasRoomAt(held.Root, path) })
 	user := spec.GetUser()
 	if own := imagespec.Variant(spec.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetUser(); user == "" && own != "" {
 		user = "~" + own

@@ -81,11 +81,13 @@ func (s *shownPaths) show(dir, file string) {
 func (s *shownPaths) isVisible(path string) bool {
 	path = filepath.Clean("/" + path)
 	for at := path; at != "/"; at = filepath.Dir(at) {
-		if s.paths[at] != "" {
+		if s.paths[at] != "" || slices.Contains(s.image.shown, at) {
 			return true
 		}
 	}
 	return s.image.shows(path)
 }
 
-func (s *shownPaths) sorted() []string { return slices.Sorted(maps.Values(s.paths)) }
+func (s *shownPaths) sorted() []string {
+	return append(slices.Sorted(maps.Values(s.paths)), s.image.shown...)
+}

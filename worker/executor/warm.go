@@ -326,6 +326,11 @@ func (x *warmTask) usePipes(w *WarmProgram) (err error) {
 	if w.pipes, err = warm.OpenPipes(w.session, filepath.Dir(x.slot.sock.Path)); err != nil {
 		return err
 	}
+	// A shell is preferred: it works with an older supervisor, and runs scripts without #!.
+	if !hasEntry(cmp.Or(spec.Container, &runner.Container{Root: "/"}).Root, warm.Shell) {
+		spec.NamedPipes = w.pipes.Path()
+		return nil
+	}
 	args, variable := w.pipes.Command(spec.Path, spec.Args[1:])
 	spec.Path, spec.Args, spec.Env = warm.Shell, args, append(slices.Clip(spec.Env), variable)
 	return nil

@@ -114,6 +114,17 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		s.requestPidFD(&t.pipes.pidFD)
 		defer s.requestPidFD(nil)
 	}
+	if spec.NamedPipes != "" {
+		in, inErr := openNamedPipe(spec.NamedPipes+".in", os.O_RDONLY)
+		defer in.Close()
+		out, outErr := openNamedPipe(spec.NamedPipes+".out", os.O_WRONLY)
+		defer out.Close()
+		if err := cmp.Or(inErr, outErr); err != nil {
+			t.pipes.close()
+			return nil, &StartError{Reason: "pipes for the program: " + err.Error(), Err: err}
+		}
+		s.files[0], s.files[1] = in.Fd(), out.Fd()
+	}
 	if err := s.enter(spec); err != nil {
 		t.pipes.close()
 		return nil, err
@@ -160,6 +171,19 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		s.r.sampler.taskStarted()
 	}
 	return t, nil
+}
+
+// openNamedPipe does not wait for the other end, and opens nothing but a pipe: the task may have another user.
+func openNamedPipe(path string, access int) (*os.File, error) {
+	f, err := os.OpenFile(path, access|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || info.Mode().Type() != os.ModeNamedPipe {
+		_ = f.Close() // not used
+		return nil, &os.PathError{Op: "open as a pipe", Path: path, Err: cmp.Or(err, os.ErrInvalid)}
+	}
+	return f, unix.SetNonblock(int(f.Fd()), false)
 }
 
 // enter prepares the fork of a task. Unless it fails, leave must follow.

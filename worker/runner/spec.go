@@ -64,6 +64,9 @@ type Spec struct {
 	// with a file it could harm what others have written there. 0: /dev/null. The
 	// caller keeps its own copies of all three.
 	Stdout, Stderr int
+	// NamedPipes, with ".in" and ".out", names two pipes that the task gets in place of Stdin and Stdout. Their
+	// other ends must be open. Empty: there are none.
+	NamedPipes string
 	// BorrowOutput promises that Stdout and Stderr stay open until Wait returns, so the slot need not
 	// duplicate them.
 	BorrowOutput bool

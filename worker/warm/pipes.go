@@ -93,6 +93,9 @@ func (p *Pipes) Command(program string, args []string) (shellArgs []string, vari
 	return append([]string{"sh", "-c", shellScript, "volley", program}, args...), pipesVariable + "=" + p.path
 }
 
+// Path is runner.Spec.NamedPipes, which takes the place of Command where there is no Shell.
+func (p *Pipes) Path() string { return p.path }
+
 // Close takes the last rows of a process that has ended.
 func (p *Pipes) Close() {
 	close(p.closed)
