@@ -43,6 +43,7 @@ func skipWithoutImages(t *testing.T, output string) {
 func TestRunInImage(t *testing.T) {
 	t.Parallel()
 	name := imagetest.NewRegistry(t).Push("team/shell:1", shellImage(t))
+	withoutShell := imagetest.NewRegistry(t).Push("bare:1", imagetest.Image{Layers: []imagetest.Layer{imagetest.Programs(t, "cat")}})
 	files := map[string]string{
 		"note.txt": "note\n",
 		// Each task finds the image as it was made, although the one before has changed it.
@@ -61,6 +62,7 @@ run: |
 		"missing.yaml": "command: [ls]\n",
 		"map.yaml":     "run: |\n  echo \"{\\\"text\\\": \\\"$(cat {path})\\\"}\" > results.json\nmap: {over: ../data/*.txt}\n",
 		"warm.yaml":    "run: |\n  while read record; do echo \"{\\\"greeting\\\": \\\"$(cat /etc/greeting)\\\"}\"; done\nmap: {over: ../data/*.txt, serve: lines}\n",
+		"bare.yaml":    "image: " + withoutShell + "\ncommand: [cat]\nmap: {over: ../data/*.txt, serve: lines}\n",
 		"resume.yaml":  "run: |\n  cat $VOLLEY_CHECKPOINT_DIR/step && exit\n  echo 4 > $VOLLEY_CHECKPOINT_DIR/step; exit 1\nretry: {attempts: 2}\ncheckpoint: {every: 5m}\n",
 	}
 	for user, uid := range map[string]int{"this user": os.Geteuid(), "ordinary user": 65534} {
@@ -123,6 +125,13 @@ run: |
 			expect(run(0, "logs", "own"), "weights\n", 1)
 			if out := run(1, "run", "missing.yaml"); !strings.Contains(out, "in the image") {
 				t.Errorf("a program that only the node has:\n%s", out)
+			}
+
+			run(0, "run", "bare.yaml")
+			expect(run(0, "results", "bare", "--records", "-o", "csv"), "SUCCEEDED", 2)
+			if uid != 0 { // root's files count as the system's
+				must(t, os.Chown(top+"/set/blobs", uid, -1))
+				expect(run(0, "run", "--image", name, "--", "sh", "-c", "cd "+top+"/set/blobs && cat * && ! rm b"), "Read-only file system", 1)
 			}
 
 			run(0, "run", "map.yaml")

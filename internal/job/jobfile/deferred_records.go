@@ -109,6 +109,11 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	if r.failed() {
 		return nil, r.error()
 	}
+	if spec.GetContainer() != nil {
+		own := newOwnPaths(&projectDir{o: Options{Getenv: os.LookupEnv}, container: spec.GetContainer()})
+		own.addRecords(ctx, spec, data)
+		own.storePaths(r, root)
+	}
 	sidecars := &watcher{data: data}
 	if rowsFile != "" {
 		err = watchFilesInRecords(ctx, spec, data)

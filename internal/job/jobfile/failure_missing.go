@@ -97,13 +97,14 @@ var systemPathRE = lazyregexp.New(`^/(usr|s?bin|lib\w*|etc|opt|var/(lib|run)|dev
 // taskDirRE matches a path in the working directory of a task: …/work/JOB/INDEX.ATTEMPT.
 var taskDirRE = lazyregexp.New(`/work/\d+/\d+\.\d+/`)
 
-// missingMountHint suggests a mount if a task in an image misses a path that this machine has, or returns "".
+// missingMountHint suggests a mount if a task in an image misses a path that this machine has, or cannot write there, or returns "".
 func missingMountHint(spec *volleyv1.JobSpec, output string) string {
 	if spec.GetContainer() == nil {
 		return ""
 	}
 	for line := range strings.Lines(output) {
-		if !missingRE.MatchString(line) {
+		isReadOnly := strings.Contains(strings.ToLower(line), "read-only file system")
+		if !isReadOnly && !missingRE.MatchString(line) && !strings.Contains(line, "Directory nonexistent") { // dash, for >
 			continue
 		}
 		for _, word := range wordsOfMessage(line) {
@@ -112,12 +113,35 @@ func missingMountHint(spec *volleyv1.JobSpec, output string) string {
 				slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool { return in.GetExternal() == word }) {
 				continue
 			}
-			if _, err := os.Stat(word); err == nil {
-				return fmt.Sprintf("%s is on this machine, but not in the image: add %[1]s:%[1]s:ro to `image.mounts`, or with --mount", word)
+			if hint := explainUnmountedPath(spec.GetContainer(), word, isReadOnly); hint != "" {
+				return hint
 			}
 		}
 	}
 	return ""
+}
+
+// explainUnmountedPath names the folder of a file where it can, since other tasks need the files beside it.
+func explainUnmountedPath(c *volleyv1.Container, abs string, isReadOnly bool) string {
+	shown := slices.IndexFunc(c.GetShownPaths(), func(dir string) bool { return dirContains(dir, abs) })
+	folder := path.Dir(abs)
+	above, err := os.Stat(folder)
+	mayMountFolder := err == nil && folder != "/" && above.Mode()&os.ModeSticky == 0
+	switch info, err := os.Stat(abs); {
+	case isReadOnly && shown >= 0:
+		return "tasks in an image can only read your folders: " + mountAdvice(c.GetShownPaths()[shown], "")
+	case (err != nil || isReadOnly) && (shown >= 0 || !mayMountFolder):
+		return ""
+	case err != nil || isReadOnly:
+		return "if tasks write to " + folder + " of this machine, " + mountAdvice(folder, "")
+	case info.IsDir() || !mayMountFolder:
+		folder = abs
+	}
+	return abs + " is on this machine, but not in the image: " + mountAdvice(folder, ":ro")
+}
+
+func mountAdvice(abs, options string) string {
+	return fmt.Sprintf("add %s:%[1]s%s to `image.mounts`, or with --mount", abs, options)
 }
 
 // missingImageFileHint suggests the image's WORKDIR if a task misses a file that its command names by a relative

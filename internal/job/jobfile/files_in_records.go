@@ -49,46 +49,46 @@ func watchFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapD
 
 // statFilesInRecords returns the sizes and times of the files that the first records name, by record.
 func statFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapData, records uint64) (map[uint64][]byte, error) {
-	r := data.set.NewReader(ctx)
-	defer func() { _ = r.Close() }() // opened for reading
 	states, dir := map[uint64][]byte{}, cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir())
-	var record []byte
-	for i := range min(records, data.set.Records()) {
-		var err error
-		if record, err = r.AppendJSON(record[:0], i); err != nil {
-			return nil, err
+	return states, visitPathsInRecords(ctx, data, records, func(record uint64, path string) {
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(dir, path)
 		}
-		if state := appendFileStates(nil, dir, string(record), maxFieldDepth); state != nil {
-			states[i] = state
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			states[record] = binary.AppendVarint(binary.AppendVarint(states[record], info.Size()), info.ModTime().UnixNano())
 		}
-	}
-	return states, nil
+	})
 }
 
-// appendFileStates appends size and time of each file that a JSON value names, relative to dir.
-func appendFileStates(states []byte, dir, value string, depth int) []byte {
+// visitPathsInRecords calls visit for each text in the first records that may be a path.
+func visitPathsInRecords(ctx context.Context, data *mapData, records uint64, visit func(record uint64, path string)) (err error) {
+	r := data.set.NewReader(ctx)
+	defer func() { _ = r.Close() }() // opened for reading
+	var record []byte
+	for i := range min(records, data.set.Records()) {
+		if record, err = r.AppendJSON(record[:0], i); err != nil {
+			return err
+		}
+		visitPathsInJSON(string(record), maxFieldDepth, func(path string) { visit(i, path) })
+	}
+	return nil
+}
+
+func visitPathsInJSON(value string, depth int, visit func(path string)) {
 	switch {
 	case depth < 0 || !strings.Contains(value, `"`):
 	case value[0] == '{':
 		members, _ := rows.AppendMembers(nil, value)
 		for _, m := range members {
-			states = appendFileStates(states, dir, m.Value, depth-1)
+			visitPathsInJSON(m.Value, depth-1, visit)
 		}
 	case value[0] == '[':
 		for _, element := range rows.AppendElements(nil, value) {
-			states = appendFileStates(states, dir, element, depth-1)
+			visitPathsInJSON(element, depth-1, visit)
 		}
 	default:
-		path := rows.Unquote(value)
-		if !mayBePath(path) {
-			break
-		}
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(dir, path)
-		}
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			states = binary.AppendVarint(binary.AppendVarint(states, info.Size()), info.ModTime().UnixNano())
+		if path := rows.Unquote(value); mayBePath(path) {
+			visit(path)
 		}
 	}
-	return states
 }

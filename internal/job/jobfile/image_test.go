@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -295,6 +296,73 @@ func TestFailureHintWithImage(t *testing.T) {
 		got := FailureHint(spec, output, func(name string) bool { return strings.HasSuffix(name, "PATH") })
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", output, got, want)
+		}
+	}
+}
+
+func TestScriptsOfImageUseVariablesOfJob(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		script, env, want string
+		warnings          int
+	}{
+		{"export C=${S:-/tmp}/c", "S: /fast", "C=/fast/c", 0},
+		{"C=$S/c${S:+!}", "S: /fast", "C=/fast/c!", 0},
+		{"S=${S:-/tmp}\nC=$S/c", "S: /fast", "C=/fast/c", 0},
+		{"S=${S:-/tmp}\nC=$S/c", "", "C=/tmp/c", 0},
+		{"S=${S:-/tmp}\nC=$S/c", "S: '/{index}'", "C=/tmp/c", 1},
+		{"C=${HOME:-/tmp}/c", "", "C=/tmp/c", 1},
+		{"C=${HOME:-/tmp}/c\nD=$C", "C: /c", "D=/c", 0},
+	} {
+		dir := tree(t, map[string]string{"root/bin/sh*": "", "root/.singularity.d/env/90-environment.sh": c.script})
+		l := loadIn(t, dir, "image: ./root\narray: 2\ncommand: [a, '{index}']\nenv: {"+c.env+"}", Options{})
+		l.Close()
+		if env := l.Spec.Container.Image.Variants[0].Env; !slices.Contains(env, c.want) || len(l.Warnings) != c.warnings {
+			t.Errorf("%+v: %q, warnings %v", c, env, l.Warnings)
+		}
+	}
+}
+
+func TestOwnPathsAreShown(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"p/x": "", "a/1.txt": "", "b/1.txt": "", "links/x": "", "top.txt": ""}
+	folders := "dir\n"
+	for i := range sharding.MaxMounts + 1 {
+		files[fmt.Sprintf("many/%d/x", i)] = ""
+		folders += fmt.Sprintf("TOP/many/%d\n", i)
+	}
+	top := tree(t, files)
+	inTop := strings.NewReplacer("TOP", top, "APP", appImage).Replace
+	imagetest.WriteDir(t, top, imagetest.Symlink("links/l", "../b/1.txt"), imagetest.File("p/folders.csv", inTop(folders)),
+		imagetest.File("p/long.csv", inTop("scan\n"+strings.Repeat("TOP/a/1.txt\n", maxRecordsChecked)+"TOP/b/1.txt\n")),
+		imagetest.File("p/main.py", inTop("import os\nos.listdir('TOP/a')\n")))
+	o := withImages(Options{Getenv: func(name string) (string, bool) { return top, name == "HOME" }}, testImage(appImage))
+	for _, c := range []struct{ keys, rest, want string }{
+		{rest: "command: [tool, TOP/a/, --from=TOP/b]", want: "TOP/a TOP/b"},
+		{keys: "directory: /app", rest: "run: tool\nenv: {DATA: TOP/a}\nreuse: false", want: "TOP/a"},
+		{rest: "run: cat TOP/a/{index}.txt TOP/b/*.txt TOP/*.txt\narray: 2", want: "TOP/a TOP/b TOP/top.txt"},
+		{rest: "command: [python, main.py]", want: "TOP/a"},
+		{rest: "run: ls TOP/links", want: "TOP/b TOP/links"},
+		{rest: "command: [tool]\nmap: {over: long.csv, serve: lines}", want: "TOP/a TOP/b"},
+		{rest: "run: ls {dir}\nmap: {over: folders.csv}", want: "TOP/many"},
+		{rest: "run: ls TOP /usr/lib /tmp ~/a > TOP/b/out"},
+		{keys: "mounts: ['../a:/in', {target: TOP/b/new}]", rest: "run: ls /in TOP/b"},
+	} {
+		l := loadIn(t, top+"/p", inTop("image: {name: APP, "+c.keys+"}\n"+c.rest), o)
+		l.Close()
+		if got := strings.Join(l.Spec.Container.ShownPaths, " "); got != inTop(c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+	spec := &volleyv1.JobSpec{Container: &volleyv1.Container{ShownPaths: []string{top + "/a"}}}
+	for output, want := range map[string]string{
+		"cat: TOP/b/1.txt: No such file":                 "add TOP/b:TOP/b:ro to",
+		"cannot create TOP/b/new: Directory nonexistent": "add TOP/b:TOP/b to",
+		"Read-only file system: 'TOP/a/sub/new'":         "add TOP/a:TOP/a to",
+		"cat: TOP/a/typo: No such file":                  "",
+	} {
+		if got := missingMountHint(spec, inTop(output)); !strings.Contains(got, inTop(want)) || want == "" && got != "" {
+			t.Errorf("%s: %q", output, got)
 		}
 	}
 }

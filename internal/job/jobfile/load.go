@@ -362,6 +362,9 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	if proto.Size(&d.placeUse) > 0 {
 		l.Spec.PlaceUse = &d.placeUse
 	}
+	if dir.container != nil && !l.report.failed() {
+		showOwnPaths(ctx, programs, root, l.size)
+	}
 	if l.Spec.Provenance != nil && !l.report.failed() {
 		l.watched, err = watchPaths(ctx, programs, root, l.size, d.cache)
 	}

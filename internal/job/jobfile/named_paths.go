@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,6 +40,8 @@ type pathNamer struct {
 	fileNames map[string]bool
 	// settingsBytes is the size of the configurations that were read.
 	settingsBytes int64
+	// ignoresHome leaves out the paths that begin with ~ or $HOME, which is another folder in an image.
+	ignoresHome bool
 }
 
 const (
@@ -80,6 +83,21 @@ func textsOf(spec *volleyv1.JobSpec) (texts []jobText) {
 	return texts
 }
 
+// addAllTexts adds what a job with size tasks names, and what its programs and configurations do.
+func (pn *pathNamer) addAllTexts(size uint64) {
+	pn.addJobTexts(size)
+	for _, it := range slices.SortedFunc(maps.Values(pn.items), func(a, b *inputItem) int { return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.abs, b.abs)) }) {
+		if !it.input.GetDirectory() && !it.input.GetArchive() {
+			pn.addFileTexts(it.abs, it.size)
+		}
+	}
+	for _, abs := range slices.Sorted(maps.Keys(pn.paths)) { // configurations elsewhere
+		if info, err := os.Stat(abs); err == nil && pn.items[abs] == nil && info.Mode().IsRegular() && !pn.paths[abs].written && project.IsSettings(abs, info.Size()) {
+			pn.addFileTexts(abs, info.Size())
+		}
+	}
+}
+
 // addJobTexts adds what the command, the variables and the parameters of a job with size tasks name.
 func (pn *pathNamer) addJobTexts(size uint64) {
 	var varying []jobText
@@ -92,7 +110,7 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 			varying = append(varying, t)
 		}
 	}
-	ofTasks := pathNamer{projectDir: pn.projectDir, spec: pn.spec, items: pn.items, paths: map[string]*namedPath{}, fileNames: pn.fileNames}
+	ofTasks := pathNamer{projectDir: pn.projectDir, spec: pn.spec, items: pn.items, paths: map[string]*namedPath{}, fileNames: pn.fileNames, ignoresHome: pn.ignoresHome}
 	if ofTasks.addTextsOfTasks(varying, size) {
 		for path, named := range ofTasks.paths {
 			pn.addPath(path, *named)
@@ -305,7 +323,7 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 	abs := filepath.Clean(text)
 	switch {
 	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
-	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(abs)):
+	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(fixedPartOf(abs))):
 	default:
 		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}
 		if task != nil {
@@ -313,6 +331,18 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 		}
 		pn.addPath(abs, named)
 	}
+}
+
+// fixedPartOf returns a path that exists as it is, and else its folder, above any wildcard: it may be a glob, the
+// prefix of an index's files, or a file that an earlier step will write.
+func fixedPartOf(abs string) string {
+	if _, err := os.Lstat(abs); err == nil {
+		return abs
+	}
+	if provenance.IsGlob(filepath.Dir(abs)) {
+		return fixedPartOf(filepath.Dir(abs))
+	}
+	return filepath.Dir(abs)
 }
 
 // expandVariables replaces ~ and variables in a path by their values, and what is unknown by `*`.
@@ -341,7 +371,7 @@ func (pn *pathNamer) expandVariables(text string) string {
 			}
 		}
 		value := ""
-		if name == "HOME" || name == "USER" { // tasks get no other variables of the shell that stand in paths
+		if name == "HOME" && !pn.ignoresHome || name == "USER" { // tasks get no other variables of the shell that stand in paths
 			value, _ = pn.o.Getenv(name)
 		}
 		return cmp.Or(value, "*")

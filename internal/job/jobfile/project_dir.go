@@ -149,6 +149,12 @@ func (pd *projectDir) isPartOfResults(abs string) bool {
 	return ok && pd.resultTable != "" && tablefolder.IsOwnName(name)
 }
 
+// isShared reports whether a folder is one that all programs write to: /, /tmp or the home directory.
+func (pd *projectDir) isShared(path string, info os.FileInfo) bool {
+	home, _ := pd.o.Getenv("HOME")
+	return info.IsDir() && (path == "/" || path == filepath.Clean(home) || info.Mode()&os.ModeSticky != 0)
+}
+
 // isImage reports whether a path is the job's image, or in it.
 func (pd *projectDir) isImage(abs string) bool {
 	return pd.imagePath != "" && dirContains(pd.imagePath, abs)

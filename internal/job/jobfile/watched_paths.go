@@ -57,17 +57,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	for abs := range items {
 		w.fileNames[filepath.Base(abs)] = false
 	}
-	w.addJobTexts(size)
-	for _, it := range slices.SortedFunc(maps.Values(items), func(a, b *inputItem) int { return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.abs, b.abs)) }) {
-		if !it.input.GetDirectory() && !it.input.GetArchive() {
-			w.addFileTexts(it.abs, it.size)
-		}
-	}
-	for _, abs := range slices.Sorted(maps.Keys(w.paths)) { // configurations elsewhere
-		if info, err := os.Stat(abs); err == nil && items[abs] == nil && info.Mode().IsRegular() && !w.paths[abs].written && project.IsSettings(abs, info.Size()) {
-			w.addFileTexts(abs, info.Size())
-		}
-	}
+	w.addAllTexts(size)
 	w.addWritesOfStep()
 	w.expectLaterFiles()
 	for _, found := range programs.watcher.inPlaceOnly {
@@ -165,12 +155,6 @@ func (w *pathWatcher) isLeftOut(path string, info fs.FileInfo) bool {
 	}
 	return w.programs.watcher.isCovered(path, info.IsDir()) || w.isOwnOutput(info) || w.isVolleyState(path) || path == w.o.StateDir ||
 		!info.IsDir() && provenance.Ignores(w.tables, path) || provenance.Ignores(w.out.Ignore, w.nameOf(path)) || info.IsDir() && environment.Is(path)
-}
-
-// isShared reports whether a folder is one that all programs write to: /, /tmp or the home directory.
-func (w *pathWatcher) isShared(path string, info fs.FileInfo) bool {
-	home, _ := w.o.Getenv("HOME")
-	return info.IsDir() && (path == "/" || path == filepath.Clean(home) || info.Mode()&fs.ModeSticky != 0)
 }
 
 // watchNamed records a path that is no input.
