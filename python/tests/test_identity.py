@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What changes the identity of a function."""
 
+import json
 import os
 import subprocess
 import sys
 import threading
+import venv
 
 import pytest
 
@@ -64,3 +66,13 @@ def test_variable_that_cannot_be_sent_is_named():
     text, guard = "x" * 100, threading.Lock()
     with pytest.raises(TypeError, match="`guard`"):
         Shipment(lambda: (text, guard))
+
+
+def test_another_active_environment_does_not_count(tmp_path, monkeypatch):
+    """As when Jupyter was started in one environment, and the kernel is of another."""
+    venv.create(tmp_path / "unrelated", symlinks=True)
+    monkeypatch.setenv("PATH", str(tmp_path / "unrelated" / "bin"), prepend=os.pathsep)
+    subprocess.run([sys.executable, "-c", "import volley; assert list(volley.map(abs, [-1])) == [1]"], check=True)
+    shown = subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "1", "-o", "json"], text=True)
+    inputs = [entry["path"] for entry in json.loads(shown)["spec"]["inputs"]]
+    assert inputs and not [path for path in inputs if "unrelated" in path]

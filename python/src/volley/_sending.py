@@ -159,7 +159,11 @@ def _to_launch_script(python: str | None) -> str:
     own = shlex.quote(os.fspath(python or sys.executable))
     lines = ["# The arguments of a sweep are in $VOLLEY_PARAMS.", f"if command -v {own} >/dev/null; then exec {own} {_FOLDER}/main.py; fi"]
     if python is None:
-        lines += [f"if {name} -V >/dev/null 2>&1; then exec {name} {_FOLDER}/main.py; fi" for name in (f"python{_VERSION}", "python3")]
+        for version in (_VERSION, "3"):
+            name = f"python{version}"
+            if Path(shutil.which(name) or sys.executable).parent != Path(sys.executable).parent:
+                name = f"python$(echo {version})"  # volley sends the environment of a program that it can read here
+            lines.append(f"if {name} -V >/dev/null 2>&1; then exec {name} {_FOLDER}/main.py; fi")
     return "\n".join([*lines, f'echo "node $VOLLEY_NODE has no" {own} >&2', f"exit {EXIT_CANNOT_LOAD}"])
 
 
