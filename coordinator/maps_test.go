@@ -171,6 +171,19 @@ func TestRowsOfMapsInCluster(t *testing.T) {
 	const first, second = `{"a":1}{"b":1}{"c":1}{"big":1}`, `{"new":2}{"big":1}{"a":1}{"c":1}`
 	wantRows(t, cl, "2", second)
 	wantRows(t, cl, "1", first)
+	followed := map[uint64]bool{}
+	for batch, err := range cl.FollowResults(ctx, &volleyv1.ListResultsRequest{JobId: "2", Records: true, OnlyOutputs: true}) {
+		must(t, err)
+		for _, row := range batch.GetRows() {
+			followed[row.GetIndex()] = true
+			if row.GetParams() != "" || row.GetOutput() == "" {
+				t.Errorf("record %d has the fields %q and %d bytes of output, want only output", row.GetIndex(), row.GetParams(), len(row.GetOutput()))
+			}
+		}
+	}
+	if len(followed) != 4 {
+		t.Errorf("followed the records %v, want four", followed)
+	}
 
 	// A job that is removed during a backup is in it whole.
 	backup := &backupStream{ctx: ctx, began: func() {

@@ -16,7 +16,7 @@ from typing import Any
 from ._connection import Connection, StrPath, call
 from ._errors import JobFailed, VolleyError
 from ._follower import EventHandler, Follower
-from ._progress import Display, Progress, parse_progress
+from ._progress import Display, Progress, parse_progress, print_message
 from ._results import Results
 
 JobSource = StrPath | Mapping[str, Any]
@@ -169,6 +169,8 @@ def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool 
     except VolleyError as error:
         error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`; volley.run also takes machines",)
         raise
+    if on and {"remote": False} in list(Connection(["describe-target"])):
+        print_message(f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`\n")
     args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set)
     submitted = call("submit", *_to_flags(reuse=reuse, key=os.urandom(16).hex(), output="name"), *args, input=text.encode(), quiet=False)
     return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd())
