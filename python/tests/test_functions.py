@@ -290,6 +290,8 @@ def test_executor(needs, capsys):
         assert "in divide" in str(pool.submit(script["divide"], 0).exception().__cause__)
         assert isinstance(pool.submit(threading.Lock).exception(), TypeError)
         assert isinstance(pool.submit(id, threading.Lock()).exception(), TypeError)
+        sums, jobs = zip(*pool.map(lambda a, b: (a + b, os.environ["VOLLEY_JOB_ID"]), range(3), range(9), chunksize=2), strict=True)
+        assert sums == (0, 2, 4) and jobs[0] == jobs[1]
         pool.submit(print, "hello")
     assert "hello" in capsys.readouterr().out
 

@@ -11,6 +11,7 @@ import collections
 import concurrent.futures
 import contextlib
 import functools
+import itertools
 import logging
 import os
 import socket
@@ -18,7 +19,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import BrokenExecutor, Future
 from multiprocessing.connection import Connection as Pipe
 from pathlib import Path
@@ -33,7 +34,7 @@ from ._progress import print_message
 from ._sending import Shipment, scratch_folder, to_job_keys
 from ._settings import attach_settings, find_settings, find_sources, follow_script
 from ._snapshots import reloads, watch_modules
-from ._worker import run_remote_call, unpack_outcome
+from ._worker import run_chunk, run_remote_call, unpack_outcome
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -110,6 +111,15 @@ class Executor(concurrent.futures.Executor):
                 self._threads.add(thread)
                 thread.start()
         return future
+
+    def map(self, fn: Callable[..., T], *iterables: Iterable[Any], chunksize: int = 1, **options: Any) -> Iterator[T]:
+        """As in ProcessPoolExecutor, `chunksize` items are one call."""
+        if chunksize < 1:
+            raise ValueError("chunksize must be >= 1.")
+        arguments = zip(*iterables, strict=False)
+        chunks = iter(lambda: list(itertools.islice(arguments, chunksize)), [])
+        results = super().map(functools.partial(run_chunk, fn), chunks, **options)
+        return (chunk.popleft() for chunk in results for _ in range(len(chunk)))  # keeps no result alive
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._changed:

@@ -204,6 +204,10 @@ def run_call(call: bytes, *, is_initializer: bool = False) -> bytes:
         return dumps(Failure.capture(error))
 
 
+def run_chunk(function: Any, chunk: list[tuple[Any, ...]]) -> collections.deque[Any]:
+    return collections.deque(_await_result(function(*arguments)) for arguments in chunk)
+
+
 def unpack_outcome(data: bytes, place: str) -> Any:
     outcome = loads(data)
     if isinstance(outcome, Failure):
