@@ -17,7 +17,7 @@ import (
 
 // jobSearch finds the jobs of one page of ListJobs. It reads only the jobs of the name, the user or
 // the states that are asked for, whichever are fewest. In the order of submission it also begins at
-// the cursor and stops when the page is full.
+// the cursor and stops when the page is full. In the order of ending it skips blocks of jobs by their times.
 type jobSearch struct {
 	req *volleyv1.ListJobsRequest
 	who request.Caller
@@ -39,18 +39,19 @@ const jobsPerSearchStep = 4096
 // searchMore reads at most maxJobs more of each sequence of candidates, and reports whether the page is
 // complete. The state may change between two steps; each job is judged once.
 func (s *jobSearch) searchMore(st *state.State, maxJobs int) (complete bool) {
-	var matches []cursor
 	var end uint64 // where the first sequence was cut off; 0: none was
 	isBeyondEnd := func(id uint64) bool { return end != 0 && id != end && (id > end) == s.req.GetAscending() }
 	for _, ids := range s.candidates(st) {
-		read, wanted := 0, len(matches)+s.limit
+		read := 0
 		for id := range ids {
-			if isBeyondEnd(id) || len(matches) == wanted && s.bySubmission() {
+			j := st.Job(id)
+			c := cursor{s.order, s.sortTime(j), id}
+			if isBeyondEnd(id) || s.isAfterPage(c) && s.bySubmission() {
 				break
 			}
-			j := st.Job(id)
-			if c := (cursor{s.order, s.sortTime(j), id}); matchesList(s.req, j, c.at) && mayMatch(st, s.who, s.req, j) && (s.after == nil || s.compare(*s.after, c) < 0) {
-				matches = append(matches, c)
+			if !s.isBeforePage(c) && !s.isAfterPage(c) && matchesList(s.req, j, c.at) && mayMatch(st, s.who, s.req, j) {
+				at, _ := slices.BinarySearchFunc(s.found, c, s.compare)
+				s.found = slices.Insert(s.found[:min(len(s.found), s.limit-1)], at, c)
 			}
 			if read++; read == maxJobs {
 				end = id
@@ -58,9 +59,7 @@ func (s *jobSearch) searchMore(st *state.State, maxJobs int) (complete bool) {
 			}
 		}
 	}
-	s.found = append(s.found, slices.DeleteFunc(matches, func(c cursor) bool { return isBeyondEnd(c.id) })...)
-	slices.SortFunc(s.found, s.compare)
-	s.found, s.readUpTo = s.found[:min(len(s.found), s.limit)], end
+	s.found, s.readUpTo = slices.DeleteFunc(s.found, func(c cursor) bool { return isBeyondEnd(c.id) }), end
 	return end == 0 || len(s.found) == s.limit && s.bySubmission()
 }
 
@@ -90,13 +89,48 @@ func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
 	}
 	var list []iter.Seq[uint64]
 	for _, set := range sets {
-		if s.req.GetAscending() {
-			list = append(list, set.Above(from))
-		} else {
-			list = append(list, set.Below(from))
-		}
+		list = append(list, s.walkBlocks(index, set, from))
 	}
 	return list
+}
+
+// walkBlocks iterates over the jobs of a set beyond from, without the blocks that have nothing for the page.
+func (s *jobSearch) walkBlocks(index *state.JobIndex, set *sharding.Set, from uint64) iter.Seq[uint64] {
+	beyond, lastOfBlock := set.Below, uint64(0)
+	if s.req.GetAscending() {
+		beyond, lastOfBlock = set.Above, state.JobsPerBlock-1
+	}
+	return func(yield func(uint64) bool) {
+		var skipped bool
+		visit := func(id uint64) bool {
+			from, skipped = id-id%state.JobsPerBlock+lastOfBlock, s.maySkipRestOfBlock(index, id)
+			return !skipped && yield(id)
+		}
+		for skipped = true; skipped; {
+			skipped = false
+			beyond(from)(visit)
+		}
+	}
+}
+
+func (s *jobSearch) maySkipRestOfBlock(index *state.JobIndex, id uint64) bool {
+	if s.req.GetSort() != volleyv1.JobSort_JOB_SORT_STOPPED {
+		return false
+	}
+	times := index.StopTimes(id)
+	if states := s.req.GetStates(); len(states) == 0 || !taskEnded(slices.Min(states)) {
+		times.Earliest = 0 // the time of jobs that have not ended
+	}
+	if s.req.GetAscending() {
+		return s.isAfterPage(cursor{at: times.Earliest, id: id}) || s.isBeforePage(cursor{at: times.Latest, id: math.MaxUint64})
+	}
+	return s.isAfterPage(cursor{at: times.Latest, id: id}) || s.isBeforePage(cursor{at: times.Earliest})
+}
+
+func (s *jobSearch) isBeforePage(c cursor) bool { return s.after != nil && s.compare(c, *s.after) <= 0 }
+
+func (s *jobSearch) isAfterPage(c cursor) bool {
+	return len(s.found) == s.limit && s.compare(c, s.found[s.limit-1]) > 0
 }
 
 // indexedStates returns the states under which the index has the jobs of the requested states.

@@ -83,6 +83,29 @@ func TestAWSOrderOfLateReports(t *testing.T) {
 	}
 }
 
+func TestPagesOfEndedJobsReadFewJobs(t *testing.T) {
+	t.Parallel()
+	const jobs, pageSize = 1000, 10
+	m := newManyJobs(t)
+	for range jobs {
+		m.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: m.submit("j", "ada")}}})
+	}
+	for ascending, last := range map[bool]uint64{false: 1, true: jobs} {
+		req := &volleyv1.ListJobsRequest{Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Ascending: ascending, AwsStates: true, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}}
+		var after *cursor
+		for range jobs / pageSize {
+			search := &jobSearch{req: req, limit: pageSize, after: after}
+			if complete := search.searchMore(m.State, 3*state.JobsPerBlock); !complete || len(search.found) != pageSize {
+				t.Fatalf("the page after %v has %d jobs; complete: %t", after, len(search.found), complete)
+			}
+			after = &search.found[pageSize-1]
+		}
+		if after.id != last {
+			t.Errorf("the last job is %d, want %d", after.id, last)
+		}
+	}
+}
+
 // TestJobSearchEqualsWalk compares the pages of random listings with a walk over all jobs.
 func TestJobSearchEqualsWalk(t *testing.T) {
 	t.Parallel()

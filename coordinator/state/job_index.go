@@ -29,13 +29,37 @@ type JobIndex struct {
 	reusedRuns map[uint64]int
 	// showingFlows counts, by the job of a step, the flows that have started or kept it.
 	showingFlows map[uint64]int
+	// stopTimes is by the number of a job, divided by JobsPerBlock.
+	stopTimes map[uint64]TimeBounds
+}
+
+// JobsPerBlock is how many consecutive numbers share their StopTimes.
+const JobsPerBlock = 128
+
+// TimeBounds are in Unix milliseconds, and include both ends.
+type TimeBounds struct{ Earliest, Latest int64 }
+
+// StopTimes bounds Stopped and AWSStoppedAt of the ended jobs in the block of a job. The bounds may be too wide.
+func (x *JobIndex) StopTimes(job uint64) TimeBounds { return x.stopTimes[job/JobsPerBlock] }
+
+// stopTimesWith returns StopTimes, widened for a job that has ended.
+func (x *JobIndex) stopTimesWith(j *Job) TimeBounds {
+	b, known := x.stopTimes[j.ID/JobsPerBlock]
+	if !known {
+		b.Earliest = j.Stopped
+	}
+	shown := j.AWSStoppedAt()
+	return TimeBounds{min(b.Earliest, j.Stopped, shown), max(b.Latest, j.Stopped, shown)}
 }
 
 // QueueCounts counts the jobs of a queue that have not ended, and their tasks by state.
 type QueueCounts struct{ Jobs, Pending, Runnable, Starting, Running uint64 }
 
 func newJobIndex() *JobIndex {
-	return &JobIndex{byUser: map[string]*sharding.Set{}, queues: map[string]*QueueCounts{}, reusedRuns: map[uint64]int{}, showingFlows: map[uint64]int{}}
+	return &JobIndex{
+		byUser: map[string]*sharding.Set{}, queues: map[string]*QueueCounts{}, reusedRuns: map[uint64]int{}, showingFlows: map[uint64]int{},
+		stopTimes: map[uint64]TimeBounds{},
+	}
 }
 
 // All jobs. Their numbers are in the order of Job.Created.
@@ -108,6 +132,14 @@ func (x *JobIndex) remove(j *Job) {
 	}
 	x.countOrigins(j, -1)
 	x.countStepJobs(j.flow.stepJobs(), -1)
+	block := j.ID / JobsPerBlock
+	for last := range x.all.Below((block + 1) * JobsPerBlock) {
+		if last/JobsPerBlock == block {
+			return
+		}
+		break
+	}
+	delete(x.stopTimes, block)
 }
 
 // IsShownByFlow reports whether a job is a step of a flow that was not purged.
@@ -155,6 +187,7 @@ func (x *JobIndex) endChange(j *Job, before volleyv1.JobState) {
 	}
 	if j.terminal {
 		x.usingLimits.Remove(j.ID)
+		x.stopTimes[j.ID/JobsPerBlock] = x.stopTimesWith(j)
 		return
 	}
 	if j.IsCompanion() {
@@ -187,7 +220,7 @@ func (x *JobIndex) check(jobs map[uint64]*Job) error {
 	want := newJobIndex()
 	for id := range x.all.All() {
 		j := jobs[id]
-		if j == nil || j.changing || j.indexedState != j.State() {
+		if j == nil || j.changing || j.indexedState != j.State() || j.terminal && x.stopTimesWith(j) != x.StopTimes(id) {
 			return fmt.Errorf("job %d is in the index, and was purged or has changed since", id)
 		}
 		want.add(j)
