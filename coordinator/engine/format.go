@@ -3,6 +3,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -102,6 +104,25 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		for _, in := range s.GetSpec().GetInputs() {
 			in.ModifiedMs = 0 // all copies get one time
 		}
+	}
+	if spec, img := specAndImageOf(e); (img != nil || spec.GetAws().GetPlatform() != "") && mayWrite(j, state.FormatDockerSettings) != nil {
+		dropDockerSettings(e)
+	}
+}
+
+func specAndImageOf(e *journalv1.Entry) (*volleyv1.JobSpec, *volleyv1.Image) {
+	spec := cmp.Or(e.GetSubmit().GetSpec(), e.GetDefinitionRegister().GetSpec())
+	return spec, cmp.Or(e.GetImagePut(), spec.GetContainer().GetImage())
+}
+
+func dropDockerSettings(e *journalv1.Entry) {
+	e.Op = proto.CloneOf(e).GetOp()
+	spec, img := specAndImageOf(e)
+	for _, v := range img.GetVariants() {
+		v.StopSignal, v.Volumes = "", nil
+	}
+	if aws := spec.GetAws(); aws != nil {
+		aws.Platform = ""
 	}
 }
 

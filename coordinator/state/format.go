@@ -75,6 +75,8 @@ const (
 	FormatProvenance = 8
 	// FormatWrittenValues adds formats of placeholders, written names and numbers, and Slurm's variables.
 	FormatWrittenValues = 8
+	// FormatDockerSettings adds STOPSIGNAL and VOLUME of images, and the platform of a job of AWS Batch.
+	FormatDockerSettings = 8
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:

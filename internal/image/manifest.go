@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -83,8 +84,9 @@ func (p platform) rank() int {
 type config struct {
 	platform
 	Config struct {
-		Env, Entrypoint, Cmd []string
-		User, WorkingDir     string
+		Env, Entrypoint, Cmd         []string
+		User, WorkingDir, StopSignal string
+		Volumes                      map[string]any
 	}
 	RootFS struct {
 		DiffIDs []string `json:"diff_ids"`
@@ -103,6 +105,7 @@ func parseConfig(data []byte) (*config, error) {
 func (c *config) variant() *volleyv1.ImageVariant {
 	v := &volleyv1.ImageVariant{
 		Platform: c.String(), Entrypoint: c.Config.Entrypoint, Cmd: c.Config.Cmd, User: c.Config.User,
+		StopSignal: c.Config.StopSignal, Volumes: slices.Sorted(maps.Keys(c.Config.Volumes)),
 		// A name without a value means that the variable is not set.
 		Env: slices.DeleteFunc(c.Config.Env, func(s string) bool { return strings.IndexByte(s, '=') < 1 }),
 	}

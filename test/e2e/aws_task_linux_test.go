@@ -114,6 +114,7 @@ func TestAWSTasks(t *testing.T) {
 			"", `unpacked\nEssential.*\n`,
 		},
 		{"ulimits-in-image", inImage(app, "") + `aws {ulimits {name: "nofile" soft: 100 hard: 200}}` + shell("ulimit -n"), "", `100\nEssential.*\n`},
+		{"ulimits-without-program", `command: "no-such" aws {ulimits {name: "core"}}`, "", `Task failed to start: CannotStartContainerError: command .*\n`},
 		{"no-layer", inImage(broken, "") + shell("true"), "", `Task failed to start: CannotPullContainerError: unauthorized: .*\n`},
 	} {
 		spec := &volleyv1.JobSpec{}

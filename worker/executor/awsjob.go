@@ -3,15 +3,24 @@
 package executor
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // parseTemplate parses a word of a job's command, or a value of its environment. AWS Batch has no placeholders.
@@ -56,4 +65,68 @@ func wrapperOf(spec *volleyv1.JobSpec, toolsDir string) ([]string, error) {
 func replacesTarOptions(spec *volleyv1.JobSpec) bool {
 	return awsid.RunsAsOnAws(spec) && spec.GetContainer() != nil &&
 		slices.ContainsFunc(spec.GetCommand(), func(word string) bool { return strings.Contains(word, "TAR_OPTIONS=") })
+}
+
+// stopSignalOf returns runner.Spec.StopSignal. As in Docker, a STOPSIGNAL that names no signal means SIGTERM.
+func stopSignalOf(spec *volleyv1.JobSpec) syscall.Signal {
+	if !awsid.RunsAsOnAws(spec) {
+		return 0
+	}
+	const firstRealTime, lastRealTime = 34, 64 // with glibc
+	name := strings.TrimPrefix(strings.ToUpper(ownVariant(spec).GetStopSignal()), "SIG")
+	for prefix, base := range map[string]int{"": 0, "RTMIN": firstRealTime, "RTMAX": lastRealTime} {
+		rest, found := strings.CutPrefix(name, prefix)
+		if n, err := strconv.Atoi(cmp.Or(rest, "0")); found && err == nil && base+n > 0 && base+n <= lastRealTime {
+			return syscall.Signal(base + n)
+		}
+	}
+	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
+}
+
+// ownVariant returns the job's image for this node, or nil.
+func ownVariant(spec *volleyv1.JobSpec) *volleyv1.ImageVariant {
+	return imagespec.Variant(spec.GetContainer().GetImage(), runtime.GOOS+"/"+runtime.GOARCH)
+}
+
+// movedToolsDir shows the worker's binDir in an image in which a volume has its place.
+const movedToolsDir = "/.volley"
+
+func coversTools(spec *volleyv1.JobSpec, cfg *Config) bool {
+	return awsid.RunsAsOnAws(spec) && cfg.RemoteShell != "" && slices.ContainsFunc(volumePaths(spec), func(path string) bool {
+		return sandbox.IsWithin(cfg.path(binDir), path) || sandbox.IsWithin(path, cfg.path(binDir))
+	})
+}
+
+// volumePaths returns the targets of the job's mounts, and then each VOLUME that needs one to stay writable.
+func volumePaths(spec *volleyv1.JobSpec) (paths []string) {
+	for _, m := range spec.GetContainer().GetMounts() {
+		paths = append(paths, m.GetTarget())
+	}
+	for _, path := range ownVariant(spec).GetVolumes() {
+		path = filepath.Join("/", path)
+		if spec.GetContainer().GetReadOnly() && !slices.ContainsFunc(paths, func(dir string) bool { return sandbox.IsWithin(path, dir) }) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+func useDockerVolumes(c *runner.Container, spec *volleyv1.JobSpec, cfg *Config) {
+	c.DockerVolumes = true
+	for _, path := range volumePaths(spec)[len(spec.GetContainer().GetMounts()):] {
+		c.Mounts = append(c.Mounts, runner.Mount{Target: path})
+	}
+	if coversTools(spec, cfg) {
+		c.Mounts = append(c.Mounts, runner.Mount{Source: cfg.path(binDir), Target: movedToolsDir, ReadOnly: true})
+	}
+}
+
+// ecsErrorCodeRE matches the code with which ECS begins a reason. Retry rules and workflow systems go by it.
+var ecsErrorCodeRE = lazyregexp.New(`^[A-Za-z]+Error: `)
+
+// nameFailureAsECS gives an error code to every failure to start a task of AWS Batch.
+func nameFailureAsECS(spec *volleyv1.JobSpec, r *Result) {
+	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED && spec.GetAws() != nil && !ecsErrorCodeRE.MatchString(r.Reason) {
+		r.Reason = "CannotStartContainerError: " + r.Reason
+	}
 }

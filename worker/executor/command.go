@@ -310,8 +310,12 @@ func (b *commandBuilder) addToolsDir(isRank bool) {
 // program returns the file to execute for the command line, in the working directory dir.
 func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, error) {
 	if len(b.prep.wrapper) > 0 {
+		var err error
+		if !b.prep.inImage { // so that a missing program is a failure to start
+			_, err = lookup.LookPath(b.args[0], dir, b.searchPath(b.prep.path))
+		}
 		b.args = slices.Insert(b.args, 0, b.prep.wrapper...)
-		return b.args[0], nil
+		return b.args[0], err
 	}
 	if b.prep.program != "" {
 		return b.prep.program, nil

@@ -111,6 +111,9 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 		Root: held.Root, User: user, Mounts: mounts,
 		SharedMemoryBytes: spec.GetSharedMemoryBytes(), ReadOnly: spec.GetReadOnly(), Directory: spec.GetDirectory(),
 	}
+	if awsid.RunsAsOnAws(j.Spec) {
+		useDockerVolumes(&im.container, j.Spec, l.cfg)
+	}
 	return im, nil
 }
 

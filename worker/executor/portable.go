@@ -45,7 +45,8 @@ func installPortable(dir, maps string) (string, error) {
 		}
 	}
 	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-	script := fmt.Sprintf("#!/bin/sh\nexec %s --library-path %s %s \"$@\"\n", quote(filepath.Join(lib, filepath.Base(loader))), quote(lib), quote(program))
+	// Its paths are relative to itself: see movedToolsDir.
+	script := fmt.Sprintf("#!/bin/sh\nexec %[1]s/lib/%[2]s --library-path %[1]s/lib %[1]s/../%[3]s \"$@\"\n", `"${0%/*}"`, quote(filepath.Base(loader)), remoteShellName)
 	return portable, errors.Join(
 		writeProgram(filepath.Join(portable, remoteShellName), []byte(script)), installMPIAgent(portable),
 		os.Chmod(portable, 0o755), os.Chmod(lib, 0o755)) // whatever the umask

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
@@ -136,6 +137,7 @@ type Prepared struct {
 	limits         runner.Limits
 	maxOutput      int64 // bytes kept of each stream
 	timeout, grace time.Duration
+	stopSignal     syscall.Signal
 	// groups has one entry for each node group of a multi-node job.
 	groups []*Prepared
 }

@@ -75,6 +75,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
 		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,
 
+		stopSignal:      stopSignalOf(spec),
 		maxOutput:       p.cfg.keptOutput(spec.GetMaxOutputBytes()),
 		limits:          limitsOf(spec),
 		bisectOnFailure: spec.GetRetry().GetAttempts() <= 1,
@@ -308,6 +309,9 @@ func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
 	})
 	if prep.toolsDir = p.portableDir; p.portableErr != nil {
 		return fmt.Errorf("worker: program for tasks in images: %w", p.portableErr)
+	}
+	if coversTools(spec, p.cfg) {
+		prep.toolsDir = movedToolsDir + strings.TrimPrefix(prep.toolsDir, p.cfg.path(binDir))
 	}
 	return nil
 }

@@ -108,6 +108,7 @@ func (s *Slot) Number() int { return s.number }
 func (s *Slot) Run(t *Task, r *Result) {
 	defer t.Metrics.Forget()
 	defer s.waits.NoteSlots(t.Permit)()
+	defer nameFailureAsECS(t.Spec, r)
 	if s.warm != nil || len(t.Displaced) > 0 {
 		s.makeRoom(t)
 	}
@@ -541,10 +542,11 @@ func (s *Slot) buildCommand(c *execution) error {
 		Timeout: p.timeout,
 		Clock:   &s.waits.Clock,
 
-		MaxOutput: p.maxOutput,
-		Host:      t.allowsBeside(),
-		Grace:     p.grace,
-		Shown:     s.hiddenFiles(c),
+		MaxOutput:  p.maxOutput,
+		Host:       t.allowsBeside(),
+		Grace:      p.grace,
+		StopSignal: p.stopSignal,
+		Shown:      s.hiddenFiles(c),
 	}
 	if p.inImage {
 		if t.Image == nil { // rather than run it on the node's files

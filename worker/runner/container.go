@@ -14,6 +14,9 @@ type Container struct {
 	User string
 	// Mounts are made from the shortest target to the longest, so that none hides another below it.
 	Mounts []Mount
+	// DockerVolumes: a mount on disk without a source begins with the image's files, mount points are made in
+	// directories of the node too, and the worker's directories give way to Mounts. It needs Directory.
+	DockerVolumes bool
 	// SharedMemoryBytes is the size of /dev/shm. 0: as without an image.
 	SharedMemoryBytes int64
 	// ReadOnly keeps the task from changing the files of the image.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -64,6 +65,11 @@ func (p *Program) Start(look *Lookup) (pid int, err error) {
 			return 0, &StartError{Reason: fmt.Sprintf("command %q not found in the image, where PATH is %q", p.Path, search), Err: err}
 		}
 		if err != nil {
+			return 0, err
+		}
+	}
+	if end := slices.Index(p.Args, "--"); end > 1 && end < len(p.Args)-1 && p.Args[1] == WrapperCommand { // it could only exit
+		if _, err := look.LookPath(p.Args[end+1], p.Attr.Dir, pathVariable(p.Attr.Env)); err != nil {
 			return 0, err
 		}
 	}

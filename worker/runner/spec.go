@@ -85,6 +85,9 @@ type Spec struct {
 	// Grace is the time between SIGTERM and SIGKILL. 0: DefaultGrace; below
 	// 0: SIGKILL at once.
 	Grace time.Duration
+	// StopSignal, if set, stops the task as `docker stop` does: it goes to the first process alone, in place of
+	// SIGTERM to all, and the others are killed when that one has ended.
+	StopSignal syscall.Signal
 	// Host allows Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
 	// without limits.
 	Host bool

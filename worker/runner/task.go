@@ -26,6 +26,7 @@ type Task struct {
 	holdsCPU   bool    // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	grace      time.Duration
+	stopSignal syscall.Signal
 
 	// besides counts the programs that run beside the task.
 	besides sync.WaitGroup
@@ -59,7 +60,7 @@ func (t *Task) PID() int { return t.pid }
 // StartedAt is when the process was started.
 func (t *Task) StartedAt() time.Time { return t.startedAt }
 
-// Stop sends SIGTERM to the task's process group and, after the grace, SIGKILL
+// Stop sends SIGTERM to the task's process group, or Spec.StopSignal, and, after the grace, SIGKILL
 // to everything of the task. The Result will be OUTCOME_KILLED with the reason.
 // It does not block. A second call changes nothing.
 func (t *Task) Stop(reason string) {
@@ -122,7 +123,11 @@ func (t *Task) stop(outcome volleyv1.Outcome, reason string) {
 		t.killLocked()
 		return
 	}
-	_ = syscall.Kill(-t.pid, syscall.SIGTERM)
+	if t.stopSignal != 0 {
+		_ = syscall.Kill(t.pid, t.stopSignal)
+	} else {
+		_ = syscall.Kill(-t.pid, syscall.SIGTERM)
+	}
 	// A stopped process handles SIGTERM only after SIGCONT.
 	_ = syscall.Kill(-t.pid, syscall.SIGCONT)
 	for b := range t.beside {
@@ -161,7 +166,7 @@ func (t *Task) awaitGroup() (killed bool) {
 	waited := false
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		t.mu.Lock()
-		graceful := t.stopOutcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED && !t.killed
+		graceful := t.stopOutcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED && !t.killed && t.stopSignal == 0
 		outlasted := t.outlastedGrace
 		t.mu.Unlock()
 		switch {

@@ -275,6 +275,43 @@ func TestImageMounts(t *testing.T) {
 	})
 }
 
+func TestImageDockerVolumes(t *testing.T) {
+	bothWays(t, func(t *testing.T, w *testWorker) {
+		c, s := w.image(t), w.slot(t, 0)
+		data := filepath.Join(filepath.Dir(w.home), "data")
+		putFile(t, data+"/in", "input\n", 0o644)
+		putFile(t, data+"/closed/in", "", 0o644)
+		for _, path := range []string{"/ref/a", "/outer/ref/a", "/memory/a"} {
+			putFile(t, c.Root+path, "a\n", 0o644)
+		}
+		must(t, errors.Join(os.Chmod(data, 0o777), os.Symlink("/ref", c.Root+"/link")))
+		c.DockerVolumes, c.Directory, c.Mounts = true, "/outer/start", []runner.Mount{
+			{Target: "/link"},
+			{Source: data + "/in", Target: "/ref/in"},
+			{Source: data, Target: "/outer"},
+			{Source: data + "/in", Target: "/outer/deep/file"},
+			{Target: "/outer/ref", ReadOnly: true},
+			{Target: "/memory", SizeBytes: 1 << 20},
+			{Source: data + "/closed", Target: filepath.Dir(w.home), ReadOnly: true},
+		}
+		for _, c.ReadOnly = range []bool{false, true} {
+			c.Key += "+"
+			for range 2 {
+				s.prints(t, shell(c, `echo b >>/ref/a; cat /ref/* ../ref/a ../deep/file; echo /memory/*; cd `+filepath.Dir(w.home)+`; echo *`), "a b input a input /memory/* in")
+			}
+			s.fails(t, shell(c, `echo x >/outer/ref/a`), "Read-only file system")
+		}
+		s.fails(t, shell(c, `echo x >/home/app/private`), "Read-only file system")
+		if info, err := os.Stat(data + "/deep"); err != nil || info.Sys().(*syscall.Stat_t).Uid != s.in.id.uid {
+			t.Errorf("the mount point does not belong to the task: %v", err)
+		}
+		if w.box.switchesUser {
+			c.Key, c.Directory, c.Mounts = "closed", "/", []runner.Mount{{Source: data + "/closed", Target: "/x"}, {Target: "/x/y"}}
+			s.fails(t, shell(c, "true"), "/x/y does not exist")
+		}
+	})
+}
+
 // TestImageHidesWorker: no mount shows more of the data directory than tasks see anyway.
 func TestImageHidesWorker(t *testing.T) {
 	w := newWorker(t, User{})

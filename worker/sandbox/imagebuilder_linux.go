@@ -68,6 +68,9 @@ type plannedMount struct {
 	sealed bool
 	// temporary is /tmp or /var/tmp. With keepsEntries, what the overlay has there is mounted in it.
 	temporary, keepsEntries bool
+	// volume shows the image's files, if there are any at its target. Then it is ofOverlay: that directory of the
+	// overlay, mounted again, so that nothing is copied.
+	volume, ofOverlay bool
 }
 
 func (b *imageBuilder) build() error {
@@ -260,7 +263,7 @@ func (b *imageBuilder) planTaskPaths() error {
 	}
 	var writable []string
 	for _, dir := range []string{paths.Dir, paths.Sockets} {
-		if dir == "" {
+		if dir == "" || b.givesWay(dir) {
 			continue
 		}
 		what := fmt.Sprintf("directory %q", dir)
@@ -301,7 +304,7 @@ func (b *imageBuilder) planJobMount(m runner.Mount, what string) error {
 		}
 		planned, err := b.planPrivate(dir, true, m.Target)
 		if err == nil {
-			planned.what, planned.sealed = what, m.ReadOnly
+			planned.what, planned.sealed, planned.volume = what, m.ReadOnly, b.plan.Container.DockerVolumes && m.SizeBytes == 0
 		}
 		return err
 	}
@@ -324,8 +327,15 @@ func (b *imageBuilder) makeEmptyDir(sizeBytes int64) (string, error) {
 	return path, unix.Mkdir(path, 0o1777)
 }
 
+// givesWay reports whether a directory of the worker is left out, since a volume is in its place.
+func (b *imageBuilder) givesWay(dir string) bool {
+	return b.plan.Container.DockerVolumes && slices.ContainsFunc(b.plan.Container.Mounts, func(m runner.Mount) bool {
+		return m.Source != m.Target && (IsWithin(dir, m.Target) || IsWithin(m.Target, dir))
+	})
+}
+
 func (b *imageBuilder) planWorkerDirs() error {
-	for _, dir := range slices.Concat(b.site.Visible, b.site.ReadOnly) {
+	for _, dir := range slices.DeleteFunc(slices.Concat(b.site.Visible, b.site.ReadOnly), b.givesWay) {
 		// Without a sandbox the worker makes them when it needs them.
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -362,9 +372,13 @@ func (b *imageBuilder) makeSkeleton() (err error) {
 		return cmp.Compare(strings.Count(x.target, "/"), strings.Count(y.target, "/"))
 	})
 	for _, m := range b.mounts {
-		if m.temporary && b.hasFilesIn(s, m.target) {
+		switch {
+		case m.temporary && b.hasFilesIn(s, m.target):
 			err = b.keepTemporary(s, m)
-		} else {
+		case m.volume && s.filledDir(m.target) != "":
+			m.target, m.ofOverlay = s.filledDir(m.target), true
+			err = s.mkdirWritable(m.target, 0o700)
+		default:
 			m.target, err = s.addMountPoint(m.target, fileType(m.fd) == unix.S_IFDIR)
 		}
 		if err != nil {
@@ -397,8 +411,7 @@ func (b *imageBuilder) hasFilesIn(s *skeleton, target string) bool {
 		return false
 	}
 	start, _ := s.resolve(b.plan.Container.Directory) // makeSkeleton reports the error
-	names, _ := s.image.names(dir, 1)                 // what cannot be listed is of no use to the task
-	return len(names) > 0 || start != dir && IsWithin(start, dir)
+	return s.filledDir(dir) != "" || start != dir && IsWithin(start, dir)
 }
 
 // keepTemporary leaves /tmp or /var/tmp in the overlay, so that a write there costs the next task a new layout.
@@ -429,7 +442,7 @@ func (b *imageBuilder) networkFiles() (files []addedFile) {
 }
 
 func (b *imageBuilder) mountOverlay() error {
-	if b.plan.Container.ReadOnly {
+	if b.plan.Container.ReadOnly && !slices.ContainsFunc(b.mounts, func(m *plannedMount) bool { return m.ofOverlay }) {
 		return b.tryOverlay("")
 	}
 	err := b.tryOverlay(".")
@@ -486,11 +499,29 @@ func (b *imageBuilder) tryOverlay(parent string) (err error) {
 	return err
 }
 
+// cloneVolumes takes volumes from the overlay while that is writable and nothing covers it.
+func (b *imageBuilder) cloneVolumes() error {
+	for _, m := range b.mounts {
+		if m.ofOverlay {
+			fd, err := unix.OpenTree(int(b.root), m.target[1:], unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // the skeleton has the path, without links
+			if err != nil {
+				return fmt.Errorf("%s: %w", m.what, err)
+			}
+			closeFD(m.fd)
+			m.fd = fd
+		}
+	}
+	return restrictMounts(int(b.root), b.plan.Container.ReadOnly, false)
+}
+
 func (b *imageBuilder) attachAll() (err error) {
 	if b.root, err = openTree(rootName); err != nil {
 		return err
 	}
 	defer b.root.close()
+	if err := b.cloneVolumes(); err != nil {
+		return err
+	}
 	// attach appends covers, which are attached already.
 	for _, m := range slices.Clone(b.mounts) {
 		if m.target == "" {
@@ -506,6 +537,13 @@ func (b *imageBuilder) attachAll() (err error) {
 		if err := b.coverHome(m); err != nil {
 			return err
 		}
+	}
+	if c := b.plan.Container; c.DockerVolumes { // a volume may have covered it
+		dir, err := b.openMountPoint(c.Directory, true)
+		if err != nil {
+			return fmt.Errorf("working directory: %w", err)
+		}
+		closeFD(dir)
 	}
 	// Last, so that no link in a mount has led through it, and nothing lies over it.
 	proc, err := b.planPath(procDir, procDir, false)
@@ -597,7 +635,7 @@ func (b *imageBuilder) coverHome(m *plannedMount) error {
 	return b.attachAt(cover, at)
 }
 
-// openMountPoint opens a path of the image, and makes it if it is missing in a private directory.
+// openMountPoint opens a path of the image, and makes it if it is missing.
 func (b *imageBuilder) openMountPoint(path string, isDir bool) (int, error) {
 	fd, err := b.root.open(path)
 	if !errors.Is(err, os.ErrNotExist) {
@@ -608,16 +646,12 @@ func (b *imageBuilder) openMountPoint(path string, isDir bool) (int, error) {
 		return -1, err
 	}
 	defer closeFD(parent)
-	if !b.own[mountOf(parent)] {
-		return -1, fmt.Errorf("%s does not exist in the directory of the node that is mounted there: create it, or mount that elsewhere", path)
-	}
 	name := filepath.Base(path)
-	if isDir {
-		err = unix.Mkdirat(parent, name, 0o755)
-	} else {
-		err = unix.Mknodat(parent, name, unix.S_IFREG|0o444, 0)
-	}
-	if err != nil && !errors.Is(err, os.ErrExist) { // another rank may have made it
+	if !b.own[mountOf(parent)] {
+		if err := b.createOnNode(parent, name, isDir); err != nil {
+			return -1, fmt.Errorf("%s does not exist in the directory of the node that is mounted there: create it, or mount that elsewhere", path)
+		}
+	} else if err := createEntry(parent, name, isDir, 0o755); err != nil {
 		return -1, &os.PathError{Op: "create", Path: path, Err: err}
 	}
 	if s := b.scratches[inodeOf(parent)]; s != nil {
@@ -632,6 +666,34 @@ func (b *imageBuilder) openMountPoint(path string, isDir bool) (int, error) {
 		}
 	}
 	return b.root.open(path)
+}
+
+// createOnNode makes a mount point in a volume, with the mode of its parent and no more rights than the task has.
+func (b *imageBuilder) createOnNode(parent int, name string, isDir bool) error {
+	var st unix.Stat_t
+	err := unix.Fstat(parent, &st)
+	if err != nil || !b.plan.Container.DockerVolumes || b.site.guarded && !b.site.id.permitsMode(0o2, st.Uid, st.Gid, st.Mode) {
+		return cmp.Or(err, os.ErrPermission)
+	}
+	if b.site.guarded { // these calls change only this thread, and report no errors
+		gid, _ := unix.SetfsgidRetGid(int(b.site.id.gid))
+		uid, _ := unix.SetfsuidRetUid(int(b.site.id.uid))
+		defer func() { _, _ = unix.Setfsuid(uid), unix.Setfsgid(gid) }()
+	}
+	return createEntry(parent, name, isDir, st.Mode&0o1777)
+}
+
+// createEntry makes an empty directory or file, unless another task has made it.
+func createEntry(parent int, name string, isDir bool, dirMode uint32) (err error) {
+	if isDir {
+		err = unix.Mkdirat(parent, name, dirMode)
+	} else {
+		err = unix.Mknodat(parent, name, unix.S_IFREG|0o444, 0)
+	}
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	return err
 }
 
 // pivot makes the image the root of the namespace, and drops all mounts of the node. Unlike chroot, that

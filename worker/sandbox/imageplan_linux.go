@@ -110,7 +110,7 @@ func validateContainer(c *runner.Container) error {
 	switch {
 	case c.Key == "" || !filepath.IsAbs(c.Root):
 		return fmt.Errorf("the container has no key, or the directory of its image, %q, is not absolute", c.Root)
-	case c.Directory != "" && !filepath.IsAbs(c.Directory):
+	case (c.Directory != "" || c.DockerVolumes) && !filepath.IsAbs(c.Directory):
 		return fmt.Errorf("working directory %q in the image is not absolute", c.Directory)
 	case c.SharedMemoryBytes < 0:
 		return fmt.Errorf("the size of %s, %d bytes, is negative", shmDir, c.SharedMemoryBytes)

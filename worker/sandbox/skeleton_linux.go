@@ -62,6 +62,16 @@ func (s *skeleton) resolve(path string) (string, error) {
 	return at, nil
 }
 
+// filledDir returns the resolved path of a directory in which the image has files, if a mount may lie there; or "".
+func (s *skeleton) filledDir(path string) string {
+	dir, _ := s.resolve(path)         // addMountPoint reports the error
+	names, _ := s.image.names(dir, 1) // what cannot be listed is of no use to the task
+	if len(names) == 0 || dir == "/" || IsWithin(dir, procDir) {
+		return ""
+	}
+	return dir
+}
+
 // mkdirAll makes a resolved path. A directory of an overlay has the mode of its uppermost layer, so that of
 // the image is copied.
 func (s *skeleton) mkdirAll(path string) error {

@@ -54,7 +54,7 @@ func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	m.SampleMemory, m.NamedPipes = p.Limits.SampleMemory, p.NamedPipes
 	m.TimeoutNs, m.GraceNs, m.MaxOutputBytes = int64(p.Timeout), int64(p.Grace), p.MaxOutput
 	m.SharedSandbox, m.SandboxSharers = p.Sharing.Name, uint32(p.Sharing.Tasks)
-	m.Container = containerToProto(p.Container)
+	m.Container, m.StopSignal = containerToProto(p.Container), uint32(p.StopSignal)
 	packArgsAndEnv(m, p.Args, p.Env)
 }
 
@@ -72,7 +72,7 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Limits:  runner.Limits{CPUMilli: m.GetCpuMilli(), MemoryBytes: m.GetMemoryBytes(), SampleMemory: m.GetSampleMemory(), Hidden: m.GetHiddenDevices()},
 			Timeout: time.Duration(m.GetTimeoutNs()), Grace: time.Duration(m.GetGraceNs()), MaxOutput: m.GetMaxOutputBytes(),
 			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
-			Container: containerFromProto(m.GetContainer()), NamedPipes: m.GetNamedPipes(),
+			Container: containerFromProto(m.GetContainer()), StopSignal: syscall.Signal(m.GetStopSignal()), NamedPipes: m.GetNamedPipes(),
 		},
 	}
 	return nil
@@ -84,6 +84,7 @@ func containerToProto(c *runner.Container) *supervisorv1.Container {
 	}
 	m := &supervisorv1.Container{
 		Key: c.Key, Root: c.Root, User: c.User, SharedMemoryBytes: c.SharedMemoryBytes, ReadOnly: c.ReadOnly, Directory: c.Directory, Gpus: c.GPUs,
+		DockerVolumes: c.DockerVolumes,
 	}
 	for _, x := range c.Mounts {
 		m.Mounts = append(m.Mounts, &volleyv1.Mount{Source: x.Source, Target: x.Target, ReadOnly: x.ReadOnly, SizeBytes: x.SizeBytes})
@@ -97,7 +98,7 @@ func containerFromProto(m *supervisorv1.Container) *runner.Container {
 	}
 	c := &runner.Container{
 		Key: m.GetKey(), Root: m.GetRoot(), User: m.GetUser(), SharedMemoryBytes: m.GetSharedMemoryBytes(), ReadOnly: m.GetReadOnly(),
-		Directory: m.GetDirectory(), GPUs: m.GetGpus(),
+		Directory: m.GetDirectory(), GPUs: m.GetGpus(), DockerVolumes: m.GetDockerVolumes(),
 	}
 	for _, x := range m.GetMounts() {
 		c.Mounts = append(c.Mounts, runner.Mount{Source: x.GetSource(), Target: x.GetTarget(), ReadOnly: x.GetReadOnly(), SizeBytes: x.GetSizeBytes()})

@@ -136,9 +136,9 @@ func validateVariant(v *volleyv1.ImageVariant) error {
 		}
 	}
 	size := 0
-	for _, s := range slices.Concat(v.GetEnv(), v.GetEntrypoint(), v.GetCmd(), []string{v.GetUser(), v.GetDirectory()}) {
+	for _, s := range slices.Concat(v.GetEnv(), v.GetEntrypoint(), v.GetCmd(), v.GetVolumes(), []string{v.GetUser(), v.GetDirectory(), v.GetStopSignal()}) {
 		if strings.ContainsRune(s, 0) {
-			return errors.New("env, entrypoint, cmd, user or directory: contains a NUL character")
+			return errors.New("env, entrypoint, cmd, volumes, stop_signal, user or directory: contains a NUL character")
 		}
 		size += len(s) + 1
 	}
