@@ -81,21 +81,26 @@ const (
 	startDevWithHTTP = "start `volley dev --http 127.0.0.1:7481` here, and leave it running"
 )
 
+// endpointVariables returns what to set, and to unset because it would win, so that clients go to an endpoint.
+func (o *awsEnvOptions) endpointVariables(endpoint string) (set [][2]string, unset []string) {
+	ofServices := []string{"AWS_ENDPOINT_URL_BATCH", "AWS_ENDPOINT_URL_CLOUDWATCH_LOGS", "AWS_ENDPOINT_URL_STS"}
+	unset = []string{"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT"}
+	if !o.perService {
+		return [][2]string{{"AWS_ENDPOINT_URL", endpoint}}, append(unset, ofServices...)
+	}
+	for _, name := range ofServices {
+		set = append(set, [2]string{name, endpoint})
+	}
+	return set, unset
+}
+
 // shellLines returns the lines that make AWS clients use a key.
 func (o *awsEnvOptions) shellLines(keyID, secret string) string {
-	set := [][2]string{{"AWS_ENDPOINT_URL", o.url}}
-	ofServices := []string{"AWS_ENDPOINT_URL_BATCH", "AWS_ENDPOINT_URL_CLOUDWATCH_LOGS", "AWS_ENDPOINT_URL_STS"}
-	unset := []string{"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION"} // they belong to another key
-	if o.keepSession {
-		unset = nil
-	}
-	if o.perService {
-		set = nil
-		for _, name := range ofServices {
-			set = append(set, [2]string{name, o.url})
-		}
-	} else {
-		unset = append(unset, ofServices...) // they would win
+	set, unset := o.endpointVariables(o.url)
+	// Some clients prefer these to a key in the environment.
+	unset = append(unset, "AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")
+	if !o.keepSession {
+		unset = slices.Insert(unset, 0, "AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION") // they belong to another key
 	}
 	set = append(set, [][2]string{{"AWS_ACCESS_KEY_ID", keyID}, {"AWS_SECRET_ACCESS_KEY", secret}, {"AWS_REGION", o.region}, {"AWS_DEFAULT_REGION", o.region}}...)
 	return o.formatVariables(set, unset)
@@ -103,14 +108,11 @@ func (o *awsEnvOptions) shellLines(keyID, secret string) string {
 
 // deadEndScript returns lines that fail, and leave AWS Batch clients with an address that does not exist.
 func (o *awsEnvOptions) deadEndScript() string {
-	name, fail := "AWS_ENDPOINT_URL", "false\n"
-	if o.perService {
-		name += "_BATCH"
-	}
+	fail := "false\n"
 	if o.shell == "powershell" {
 		fail = "throw 'volley aws env has failed'\n"
 	}
-	return o.formatVariables([][2]string{{name, "http://volley-aws-env-has-failed.invalid"}}, nil) + fail
+	return o.formatVariables(o.endpointVariables("http://volley-aws-env-has-failed.invalid")) + fail
 }
 
 // formatVariables returns the lines that set variables, given as name and value, and unset others.
@@ -118,16 +120,12 @@ func (o *awsEnvOptions) formatVariables(set [][2]string, unset []string) string 
 	var b strings.Builder
 	switch o.shell {
 	case "fish":
-		if len(unset) > 0 {
-			fmt.Fprintf(&b, "set -e %s;\n", strings.Join(unset, " "))
-		}
+		fmt.Fprintf(&b, "set -e %s;\n", strings.Join(unset, " "))
 		for _, v := range set {
 			fmt.Fprintf(&b, "set -gx %s '%s';\n", v[0], strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(v[1]))
 		}
 	case "powershell":
-		if len(unset) > 0 {
-			fmt.Fprintf(&b, "Remove-Item -ErrorAction Ignore Env:%s\n", strings.Join(unset, ", Env:"))
-		}
+		fmt.Fprintf(&b, "Remove-Item -ErrorAction Ignore Env:%s\n", strings.Join(unset, ", Env:"))
 		for _, v := range set {
 			fmt.Fprintf(&b, "$Env:%s = '%s'\n", v[0], powerShellQuoteRE.ReplaceAllString(v[1], "$0$0"))
 		}
@@ -135,9 +133,7 @@ func (o *awsEnvOptions) formatVariables(set [][2]string, unset []string) string 
 		for _, v := range set {
 			fmt.Fprintf(&b, "export %s=%s\n", v[0], quoteForSh(v[1]))
 		}
-		if len(unset) > 0 {
-			fmt.Fprintf(&b, "unset %s\n", strings.Join(unset, " "))
-		}
+		fmt.Fprintf(&b, "unset %s\n", strings.Join(unset, " "))
 	}
 	return b.String()
 }
