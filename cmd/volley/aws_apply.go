@@ -116,6 +116,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	if err := o.connectStack(ctx, s, env.region); err != nil {
 		return err
 	}
+	o.stack.RegionGuessed = cmp.Or(o.region, a.getenv("AWS_REGION"), a.getenv("AWS_DEFAULT_REGION")) == ""
 	o.stack.Waiting = func(stack string) {
 		fmt.Fprintf(a.err, "waiting for another apply, of the stack %s\n", render.Clean(stack))
 	}

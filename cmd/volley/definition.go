@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -189,6 +190,9 @@ func assignments[T interface {
 // addDefinitionFacts adds the definition, the parameters and the tags of a job.
 func addDefinitionFacts(f *facts, d *volleyv1.JobDetail) {
 	f.add("definition", "%s", render.Clean(d.GetJob().GetDefinition()))
+	for _, warning := range awsbatch.JobWarnings(d.GetSpec()) {
+		f.add("warning", "%s", render.Clean(warning))
+	}
 	for _, text := range assignments(d.GetSpec().GetOrigin().GetParameters()) {
 		f.add("parameter", "%s", text)
 	}
@@ -255,6 +259,9 @@ func definitionFacts(d *volleyv1.Definition, style render.Style) *facts {
 	}
 	if ms := spec.GetTimeoutMs(); ms > 0 {
 		f.add("timeout", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
+	}
+	for _, warning := range awsbatch.DefinitionWarnings(d) {
+		f.add("warning", "%s", render.Clean(warning))
 	}
 	f.add("cannot start", "%s", render.Clean(spec.GetAws().GetStartError()))
 	for _, text := range assignments(d.GetTags()) {

@@ -126,6 +126,14 @@ func (c *awsJobCompleter) completeContainer(ctx context.Context, spec *volleyv1.
 			return err
 		}
 	}
+	if img, platform := container.GetImage(), spec.GetAws().GetPlatform(); platform != "" {
+		variant := imagespec.Variant(img, platform)
+		if variant == nil {
+			failAtStart(spec, image.PullFailure(fmt.Errorf("cpuArchitecture asks for %s, and the image is for %s", platform, strings.Join(imagespec.Platforms(img), ", "))))
+			return nil
+		}
+		img.Variants = []*volleyv1.ImageVariant{variant}
+	}
 	if container.GetDirectory() == "" {
 		applyImageConfiguration(spec)
 	}

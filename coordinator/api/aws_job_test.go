@@ -59,10 +59,11 @@ func TestSubmitAwsJob(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		`container {image {name: "host"}}`:                            "CannotStartContainerError: no command",
-		`container {image {name: "/etc"}}`:                            "CannotPullContainerError: on the coordinator: \"/etc\" is a file or directory",
-		`command: "a" container {image {name: "No Name"}}`:            "CannotPullContainerError",
-		`command: "a" aws {secret_sources {key: "A" value: "/db/x"}}`: "`volley aws set --value-from DB_X`",
+		`container {image {name: "host"}}`:                                            "CannotStartContainerError: no command",
+		`container {image {name: "localhost:1/app:1"}} aws {platform: "linux/arm64"}`: "CannotPullContainerError: cpuArchitecture asks for linux/arm64",
+		`container {image {name: "/etc"}}`:                                            "CannotPullContainerError: on the coordinator: \"/etc\" is a file or directory",
+		`command: "a" container {image {name: "No Name"}}`:                            "CannotPullContainerError",
+		`command: "a" aws {secret_sources {key: "A" value: "/db/x"}}`:                 "`volley aws set --value-from DB_X`",
 	} {
 		if spec := submitted(text); !strings.Contains(spec.GetAws().GetStartError(), want) || spec.GetContainer() != nil {
 			t.Errorf("%s: got %v, want the start error %q", text, spec, want)

@@ -18,6 +18,7 @@ import (
 // through Engine.ViewJobs.
 type briefDescriber struct {
 	engine       Engine
+	workers      Workers
 	images       *dispatch.Images
 	explanations *explanationCache
 }
@@ -79,6 +80,9 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 			}
 			if id.task || !j.Array && j.MultiNode() == nil {
 				d.Child = j.DescribeTask(id.index)
+			}
+			if attempts := d.GetChild().GetAttempts(); id.rank && len(attempts) > 0 && d.GetChild().GetState() == volleyv1.JobState_JOB_STATE_RUNNING {
+				attempts[len(attempts)-1].Address = bd.workers.NodeAddress(j.ID, uint32(id.index/j.MultiNode().RanksPerNode()))
 			}
 			if req.GetWithExplanations() && !job.waits && isWaiting(d, job.key.state) {
 				job.waits, waiting = true, append(waiting, job.key)

@@ -28,7 +28,7 @@ var privateFields = map[protoreflect.Name]string{
 	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory",
 	"Image":        "repository variants",
 	"Child":        "files stopped params output metric workdir saved record_name record_task",
-	"Attempt":      "reason workdir no_workdir",
+	"Attempt":      "reason workdir no_workdir address",
 	"FailureGroup": "reason",
 }
 

@@ -57,6 +57,7 @@ type Workers interface {
 	Preempt(worker uint32, in time.Duration) bool
 	// NotReady returns the workers that a multi-node job is waiting for to start.
 	NotReady(job uint64) []uint32
+	NodeAddress(job uint64, node uint32) string
 	ReadLog(ctx context.Context, worker uint32, req *volleyv1.LogRequest, send func([]byte) error) error
 	// OutputStores returns the workers that can read the logs that other workers
 	// uploaded to an object store.
@@ -188,7 +189,7 @@ func New(c Config) *Server {
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
 		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
-		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
+		brief     = &briefDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 	)
 	if c.LeadingSince == nil {
 		fetcher.leadingSince = func() time.Time { return started }

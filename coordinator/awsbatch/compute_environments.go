@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"reflect"
 	"slices"
@@ -31,6 +32,7 @@ func (o environmentOperations) operations() map[string]operation {
 		"UpdateComputeEnvironment":    jsonOperation(o.updateComputeEnvironment),
 		"DeleteComputeEnvironment":    jsonOperation(o.deleteComputeEnvironment),
 		"DescribeComputeEnvironments": jsonOperation(o.describeComputeEnvironments),
+		"CheckComputeEnvironment":     jsonOperation(o.checkComputeEnvironment),
 	}
 }
 
@@ -105,6 +107,18 @@ func (o environmentOperations) createComputeEnvironment(ctx context.Context, cal
 		return nil, clientError("Object already exists: compute environment %s", r.Name)
 	}
 	return &environmentNames{r.Name, call.ARN(awsid.ComputeEnvironment, r.Name)}, err
+}
+
+// checkComputeEnvironment is Volley's own operation for stacks, and has no route. It returns the warnings of one that exists.
+func (o environmentOperations) checkComputeEnvironment(ctx context.Context, _ *Call, r *environmentNames) ([]string, error) {
+	pools, err := listPools(ctx, o.api)
+	pool := findPool(pools, r.Name).GetPool()
+	warnings := environmentWarnings(pool)
+	if s := pool.GetScaling(); basePoolOf(pool) != "" && !pool.GetDisabled() && s.GetMaxCpus() > 0 {
+		warnings = append(warnings, fmt.Sprintf("it will launch EC2 instances, which cost money, with the settings of the pool %s: %d vCPUs at all times, and up to %d for jobs",
+			basePoolOf(pool), s.GetMinCpus(), s.GetMaxCpus()))
+	}
+	return warnings, err
 }
 
 type updateEnvironmentRequest struct {
@@ -286,6 +300,9 @@ func describeEnvironment(call *Call, info *volleyv1.PoolInfo) withOthers[environ
 		ECSClusterARN:       call.ServiceARN("ecs", "cluster/"+pool.GetName()+"_Batch_"+id),
 		Tags:                tagMap(pool.GetTags()), State: stateText(pool.GetDisabled()),
 		Status: "VALID", StatusReason: "ComputeEnvironment Healthy", Orchestration: "ECS", UUID: id,
+	}
+	for _, warning := range environmentWarnings(pool) {
+		d.StatusReason += "; warning: " + warning
 	}
 	if d.EKSConfiguration != nil {
 		d.Orchestration = "EKS"

@@ -69,7 +69,8 @@ func TestComputeEnvironmentIsReadBackAsWritten(t *testing.T) {
 			"ec2KeyPair": "key", "tags": {"Name": "x"}, "launchTemplate": {"launchTemplateId": "lt-1", "version": "$Latest"}}`
 	h.wantResponse("CreateComputeEnvironment", "{"+settings+"}", `{"computeEnvironmentName": "spot", "computeEnvironmentArn": "`+arn+`"}`)
 	got := describeEnvironment(h, arn)
-	wantMembers(t, got, "{"+settings+`, "computeEnvironmentArn": "`+arn+`", "status": "VALID", "statusReason": "ComputeEnvironment Healthy", "updatePolicy": null}`)
+	wantMembers(t, got, "{"+settings+`, "computeEnvironmentArn": "`+arn+`", "status": "VALID", "updatePolicy": null}`)
+	wantParts(t, got["statusReason"], "ComputeEnvironment Healthy; warning: ignoring ec2KeyPair, ")
 	if want := fmt.Sprintf("arn:aws:ecs:%s:123456789012:cluster/spot_Batch_%s", testRegion, got["uuid"]); got["ecsClusterArn"] != want {
 		t.Errorf("ecsClusterArn is %v, want %s", got["ecsClusterArn"], want)
 	}

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
 	"path"
 	"slices"
@@ -110,6 +109,7 @@ type logConfiguration struct {
 
 type runtimePlatform struct {
 	OperatingSystemFamily string `json:"operatingSystemFamily"`
+	CPUArchitecture       string `json:"cpuArchitecture"`
 }
 
 // containerOverrides is ContainerOverrides, or a container of ecsPropertiesOverride.
@@ -142,10 +142,10 @@ func (c *containerProperties) MarshalJSON() ([]byte, error) { return json.Marsha
 // withEmptyLists returns the members as AWS describes a container: with [] for each list that was not given.
 // The caller may change the result.
 func (c *containerProperties) withEmptyLists() jsonObject {
-	out := c.members.clone()
-	for _, name := range []string{"command", "environment", "volumes", "mountPoints", "ulimits", "resourceRequirements", "secrets"} {
-		if value := out[name]; value == nil || string(value) == "null" {
-			out[name] = json.RawMessage("[]")
+	out := c.members.withDefault("[]", "command", "environment", "volumes", "mountPoints", "ulimits", "resourceRequirements", "secrets")
+	for member, lists := range map[string][]string{"linuxParameters": {"devices", "tmpfs"}, "logConfiguration": {"secretOptions"}} {
+		if inner := out.objectAt(member); inner != nil {
+			out[member] = mustMarshal(inner.withDefault("[]", lists...))
 		}
 	}
 	return out
@@ -336,9 +336,7 @@ func (c *containerProperties) nativeMounts() ([]*volleyv1.Mount, error) {
 		}
 		byTarget[m.GetTarget()] = m
 	}
-	for i, target := range slices.Sorted(maps.Keys(byTarget)) {
-		mounts[i] = byTarget[target]
-	}
+	slices.SortFunc(mounts, compareTargets)
 	return mounts, nil
 }
 

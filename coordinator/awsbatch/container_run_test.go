@@ -42,6 +42,7 @@ func TestJobsThatCannotStart(t *testing.T) {
 		container + `"image": "` + missing + `"}`:                                                   "CannotPullContainerError: ",
 		container + `"image": "host", "secrets": [{"name": "A", "valueFrom": "b"}]}`:                "ResourceInitializationError: ",
 		container + `"image": "host", "linuxParameters": {"devices": [{"hostPath": "/dev/fuse"}]}}`: "CannotStartContainerError: ",
+		container + `"image": "host", "command": ["no-such-program"]}`:                              "CannotStartContainerError: command",
 		`"type": "container", "eksProperties": {"podProperties": {}}`:                               "",
 	} {
 		if job := runDefinition(h, properties, ""); job.StatusReason != "Task failed to start" || !strings.HasPrefix(job.Container.Reason, want) {
@@ -74,4 +75,48 @@ func TestNodeRangesRun(t *testing.T) {
 			t.Errorf("node %d has seen %q, want %q", node, got, want)
 		}
 	}
+}
+
+// wantParts fails unless the text of got has all the parts.
+func wantParts(t *testing.T, got any, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(fmt.Sprint(got), part) {
+			t.Errorf("%q is not in %v", part, got)
+		}
+	}
+}
+
+// The first process finds one child alive. The other, which it leaves, does not hold the job up.
+func TestOnlyTheFirstProcessIsAskedToStop(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	h.startWorker("a")
+	ready := filepath.Join(t.TempDir(), "ready")
+	id := h.submit(script(`sleep 600 & sleep 600 & trap 'kill -ALRM $!; wait $!; exit $?' TERM; : >` + ready + `; wait`))
+	waittest.Until(t, "the trap", func() bool { _, err := os.Stat(ready); return err == nil })
+	h.stop("TerminateJob", id)
+	wantParts(t, h.awaitStatus(id, "FAILED").outcome(), " 142")
+}
+
+func TestNodesAreDescribedAsOnAWS(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	h.startWorker("a")
+	const node = `{"targetNodes": "%d", "container": {"image": "host", "command": ["sleep", "600"], "linuxParameters": {"sharedMemorySize": 1%[1]d}}}`
+	h.define("sh", `{"type": "multinode", "nodeProperties": {"numNodes": 2, "nodeRangeProperties": [`+fmt.Sprintf(node, 0)+","+fmt.Sprintf(node, 1)+`]}}`)
+	id := h.submit()
+	h.awaitStatus(id+"#1", "RUNNING", "FAILED")
+	wantParts(t, h.invoke("DescribeJobs", describeRequest(id+"#1")), "privateIpv4Address:127.0.0.1")
+	wantParts(t, h.invoke("DescribeJobs", describeRequest(id)), "environment:[]", "ulimits:[]", "devices:[]")
+}
+
+func TestDefaultsAndWarningsOfADefinition(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	wantParts(t, h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "2024", "type": "container", "platformCapabilities": ["FARGATE"],
+		"containerProperties": {"image": "host", "vcpus": 1, "memory": 64, "command": ["true"], "logConfiguration": {"logDriver": "splunk"}}}`), "ignoring logDriver")
+	wantParts(t, h.invoke("DescribeJobDefinitions", `{"jobDefinitionName": "2024"}`), "platformVersion:LATEST")
+	id := h.submit(`"jobDefinition": "2024", "tags": {"a": "b"}, "containerOverrides": {"instanceType": "p5.48xlarge"}`)
+	wantParts(t, h.invoke("DescribeJobs", describeRequest(id)), "platformVersion:LATEST", "a:b volley:warning-1:ignoring instanceType", "volley:warning-2:ignoring logDriver")
 }

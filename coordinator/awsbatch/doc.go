@@ -17,7 +17,7 @@
 //
 // What a client has sent and Volley has no use for, such as subnets, is kept as JSON with the native
 // object, because clients compare what they read with what they wrote. Where a native setting exists, it
-// is the truth.
+// is the truth. memberRules says which members have no effect, and the user is warned of those.
 //
 // All types are safe for concurrent use.
 package awsbatch

@@ -32,6 +32,7 @@ func (o definitionOperations) operations() map[string]operation {
 		"RegisterJobDefinition":   jsonOperation(o.registerJobDefinition),
 		"DescribeJobDefinitions":  jsonOperation(o.describeJobDefinitions),
 		"DeregisterJobDefinition": jsonOperation(o.deregisterJobDefinition),
+		"CheckJobDefinition":      jsonOperation(checkJobDefinition),
 	}
 }
 
@@ -46,6 +47,8 @@ type definitionNames struct {
 	Name     string `json:"jobDefinitionName"`
 	ARN      string `json:"jobDefinitionArn"`
 	Revision uint32 `json:"revision"`
+	// Warnings is Volley's own member, in the response to a registration.
+	Warnings []string `json:"warnings,omitzero"`
 }
 
 func namesOfDefinition(call *Call, d *volleyv1.Definition) definitionNames {
@@ -63,7 +66,14 @@ func (o definitionOperations) registerJobDefinition(ctx context.Context, call *C
 	response, err := o.api.definitions.RegisterDefinition(ctx, &volleyv1.RegisterDefinitionRequest{Definition: &volleyv1.Definition{
 		Name: r.Name, Spec: spec, Parameters: definition.List(r.Parameters), Tags: tagList(r.Tags), AwsJson: string(mustMarshal(&r.jobProperties)),
 	}})
-	return namesOfDefinition(call, response.GetDefinition()), err
+	names = namesOfDefinition(call, response.GetDefinition())
+	names.Warnings = r.warnings(call)
+	return names, err
+}
+
+// checkJobDefinition is Volley's own operation for stacks, and has no route. It returns warnings.
+func checkJobDefinition(_ context.Context, call *Call, p *jobProperties) ([]string, error) {
+	return p.warnings(call), nil
 }
 
 type deregisterDefinitionRequest struct {
@@ -221,24 +231,9 @@ func describeDefinition(call *Call, d *volleyv1.Definition) definitionDetail {
 	if json.Unmarshal([]byte(d.GetAwsJson()), p) != nil { // it is from a job file
 		*p = *propertiesOfSpec(call, d.GetSpec())
 	}
-	p.ContainerProperties = describeContainer(p.ContainerProperties)
-	var ranges []nodeRange
-	if p.NodeProperties != nil {
-		ranges = p.NodeProperties.NodeRangeProperties
-	}
-	for i := range ranges {
-		ranges[i].Container = describeContainer(ranges[i].Container)
-	}
-	if p.EksProperties != nil || slices.ContainsFunc(ranges, func(r nodeRange) bool { return r.EksProperties != nil }) {
+	p.fillDefaults()
+	if slices.ContainsFunc(p.allRanges(), func(r nodeRange) bool { return r.EksProperties != nil }) {
 		out.Orchestration = "EKS"
 	}
 	return out
-}
-
-// describeContainer returns nil for nil.
-func describeContainer(c *containerProperties) *containerProperties {
-	if c == nil {
-		return nil
-	}
-	return &containerProperties{members: c.withEmptyLists()}
 }

@@ -33,7 +33,8 @@ func TestDefinitionsReadBack(t *testing.T) {
 		h.wantResponse("DescribeJobDefinitions", `{"jobDefinitions":["`+name+`:1"]}`, `{"jobDefinitions":[{`+names(name)+`,"status":"ACTIVE",`+members+`}]}`)
 	}
 	h.wantResponse("RegisterJobDefinition", `{"jobDefinitionName":"one","type":"container","containerProperties":{`+container+`},`+settings+
-		`,"retryStrategy":{"attempts":2,"evaluateOnExit":[{"action":"RETRY","onExitCode":"3"}]}}`, `{`+names("one")+`}`)
+		`,"retryStrategy":{"attempts":2,"evaluateOnExit":[{"action":"RETRY","onExitCode":"3"}]}}`, `{`+names("one")+
+		`,"warnings":["ignoring jobRoleArn: jobs get their credentials from `+"`volley aws set`"+`","ignoring future: not known to Volley"]}`)
 	wantDetail("one", `"type":"container","containerOrchestrationType":"ECS","containerProperties":{`+container+`,`+emptyLists+`},`+settings+
 		`,"retryStrategy":{"attempts":2,"evaluateOnExit":[{"action":"retry","onExitCode":"3"}]}`)
 

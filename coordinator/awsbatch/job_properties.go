@@ -95,6 +95,39 @@ func (p *jobProperties) containerOf(node int) *containerProperties {
 	return nil
 }
 
+// allRanges returns the job's own container as a range, and its node ranges.
+func (p *jobProperties) allRanges() []nodeRange {
+	own := nodeRange{Container: p.ContainerProperties, EcsProperties: p.EcsProperties, EksProperties: p.EksProperties}
+	return append([]nodeRange{own}, cmp.Or(p.NodeProperties, &nodeProperties{}).NodeRangeProperties...)
+}
+
+// fillDefaults adds what AWS describes although it was not sent. p must share nothing with other properties.
+func (p *jobProperties) fillDefaults() {
+	for _, r := range p.allRanges() {
+		if r.Container != nil {
+			r.Container.members = r.Container.withEmptyLists()
+		}
+		for i, task := range cmp.Or(r.EcsProperties, &ecsProperties{}).TaskProperties {
+			r.EcsProperties.TaskProperties[i].members = task.members.withDefault("[]", "volumes")
+			for _, c := range task.Containers {
+				if c != nil {
+					c.members = c.withEmptyLists()
+					delete(c.members, "volumes")
+				}
+			}
+		}
+	}
+	if c := p.ContainerProperties; c != nil && slices.Contains(p.PlatformCapabilities, "FARGATE") {
+		const member = "fargatePlatformConfiguration"
+		c.members[member] = mustMarshal(c.members.objectAt(member).withDefault(`"LATEST"`, "platformVersion"))
+	}
+}
+
+func (p *jobProperties) warnings(call *Call) []string {
+	c := p.containerOf(0)
+	return findWarnings(string(mustMarshal(p)), situation{onHost: c != nil && c.Image == call.Settings.GetHostImage()})
+}
+
 // jobSpec validates the properties and returns their job, for a definition or a submit. The caller adds
 // queue, array, dependencies and tags, and replaces the parameters in the commands.
 //
@@ -196,6 +229,13 @@ func containerSpec(r nodeRange) (spec *volleyv1.JobSpec, err error) {
 		spec.Aws.StartError = cannotStart + what
 	}
 	spec.Command, spec.Env, spec.Aws.Ulimits = slices.Clone(c.Command), c.nativeEnv(), c.nativeUlimits()
+	if given := c.RuntimePlatform.CPUArchitecture; given != "" {
+		architecture, err := parseEnum("runtimePlatform.cpuArchitecture", given, "X86_64", "ARM64")
+		if err != nil {
+			return nil, err
+		}
+		spec.Aws.Platform = map[string]string{"X86_64": "linux/amd64", "ARM64": "linux/arm64"}[architecture]
+	}
 	spec.GraceMs = int64(max(c.StopTimeout, 0)) * 1000
 	if spec.Container, err = c.nativeContainer(); err != nil {
 		return nil, err
@@ -224,6 +264,7 @@ func multiNodeSpec(p *nodeProperties) (*volleyv1.JobSpec, error) {
 			return nil, clientError("the node range %.40q: %v", r.TargetNodes, err)
 		}
 	}
+	shareLargestSettings(ranges)
 	main := ranges[spans[slices.IndexFunc(spans, func(s nodeSpan) bool { return p.MainNode < s.end })].index]
 	spec := &volleyv1.JobSpec{
 		Aws: proto.CloneOf(main.GetAws()), Container: proto.CloneOf(main.GetContainer()), Resources: proto.CloneOf(main.GetResources()), GraceMs: main.GetGraceMs(),
@@ -247,15 +288,35 @@ func multiNodeSpec(p *nodeProperties) (*volleyv1.JobSpec, error) {
 	return spec, nil
 }
 
+// shareLargestSettings gives all node ranges the most that one asks for, where more does no harm.
+func shareLargestSettings(ranges []*volleyv1.JobSpec) {
+	for _, r := range ranges {
+		for _, other := range ranges {
+			if r.GetContainer() != nil {
+				r.Container.SharedMemoryBytes = max(r.GetContainer().GetSharedMemoryBytes(), other.GetContainer().GetSharedMemoryBytes())
+			}
+			r.GraceMs, r.Aws.Platform = max(r.GetGraceMs(), other.GetGraceMs()), cmp.Or(r.GetAws().GetPlatform(), other.GetAws().GetPlatform())
+			for _, m := range r.GetContainer().GetMounts() {
+				mounts := other.GetContainer().GetMounts()
+				if i, found := slices.BinarySearchFunc(mounts, m, compareTargets); found && m.GetSizeBytes() > 0 {
+					m.SizeBytes = max(m.GetSizeBytes(), mounts[i].GetSizeBytes())
+				}
+			}
+		}
+	}
+}
+
+func compareTargets(a, b *volleyv1.Mount) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) }
+
 // jobWideDifference names a setting in which two node ranges differ although node groups cannot, or returns "".
 func jobWideDifference(a, b *volleyv1.JobSpec) string {
 	switch {
 	case a.GetContainer().GetImage().GetName() != b.GetContainer().GetImage().GetName():
 		return "image"
 	case !proto.Equal(a.GetContainer(), b.GetContainer()):
-		return "user, mounts, shared memory or readonlyRootFilesystem"
+		return "user, mounts or readonlyRootFilesystem"
 	case !proto.Equal(a.GetAws(), b.GetAws()):
-		return "secrets or ulimits"
+		return "cpuArchitecture, secrets or ulimits"
 	}
 	return ""
 }

@@ -3,6 +3,7 @@
 package awsbatch
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"maps"
@@ -31,6 +32,8 @@ type jobTemplate struct {
 	members []byte
 	// nodeProperties is that member of a multi-node job.
 	nodeProperties []byte
+	// warningTags begin its tags, without a comma. SDKs drop members that they do not know, and take reasons for errors.
+	warningTags []byte
 	// containers are in the order of their tasks.
 	containers []containerTemplate
 	// mainNode is the index of the task that decides a multi-node job.
@@ -65,6 +68,11 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 		return t
 	}
 	p, parameters := propertiesOfJob(call, spec), definition.Merge(spec.GetOrigin().GetParameters(), nil)
+	p.fillDefaults()
+	for n, warning := range JobWarnings(spec) {
+		t.warningTags = appendString(appendInt(t.warningTags, `,"volley:warning-`, uint64(n+1)), `":`, warning)
+	}
+	t.warningTags = bytes.TrimPrefix(t.warningTags, []byte(","))
 	b := appendValue(nil, `,"parameters":`, parameters)
 	b = appendValue(b, `,"propagateTags":`, p.PropagateTags != nil && *p.PropagateTags)
 	b = appendValue(b, `,"platformCapabilities":`, append([]string{}, p.PlatformCapabilities...))
@@ -147,7 +155,7 @@ func (t *jobTemplate) containerOf(index uint64) *containerTemplate {
 // size estimates its memory in bytes, with that of its place in a cache.
 func (t *jobTemplate) size() int {
 	const overhead = 200
-	size := overhead + cap(t.members) + cap(t.nodeProperties)
+	size := overhead + cap(t.members) + cap(t.warningTags) + cap(t.nodeProperties)
 	for _, c := range t.containers {
 		size += overhead + cap(c.environment) + cap(c.members) + cap(c.ecsTask) + len(c.streamPrefix)
 	}

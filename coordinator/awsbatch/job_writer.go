@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
@@ -208,7 +209,7 @@ func (w *jobWriter) appendSharedMembers(b []byte, job *describedJob) []byte {
 		}
 		b = append(b, '}')
 	}
-	b = append(b, `],"tags":{`...)
+	b = append(append(b, `],"tags":{`...), job.template.warningTags...)
 	for _, tag := range job.GetTags() {
 		b = appendString(appendString(appendComma(b), "", tag.GetKey()), ":", tag.GetValue())
 	}
@@ -235,6 +236,13 @@ func (w *jobWriter) describeRun(job *describedJob, c *containerTemplate, a *voll
 	run.attempt, run.ended, run.outcome, run.place = a, ended, append(run.outcome[:0], `"networkInterfaces":[]`...), run.place[:0]
 	if a == nil {
 		return run
+	}
+	if address := a.GetAddress(); address != "" {
+		member := `"networkInterfaces":[{"privateIpv4Address":`
+		if strings.Contains(address, ":") {
+			member = `"networkInterfaces":[{"ipv6Address":`
+		}
+		run.outcome = append(appendString(run.outcome[:0], member, address), "}]"...)
 	}
 	run.ecsTaskID = appendECSTaskID(run.ecsTaskID[:0], job.uuid, w.task, a.GetAttempt())
 	if run.outcome = appendJoined(run.outcome, `,"logStreamName":`, c.streamPrefix, run.ecsTaskID); ended {

@@ -17,6 +17,23 @@ func (o jsonObject) clone() jsonObject {
 	return out
 }
 
+// withDefault returns a copy in which the named members have a value.
+func (o jsonObject) withDefault(value string, names ...string) jsonObject {
+	out := o.clone()
+	for _, name := range names {
+		if out[name] == nil || string(out[name]) == "null" {
+			out[name] = json.RawMessage(value)
+		}
+	}
+	return out
+}
+
+// objectAt returns nil for a member that is no object.
+func (o jsonObject) objectAt(name string) (inner jsonObject) {
+	_ = json.Unmarshal(o[name], &inner)
+	return inner
+}
+
 // unmarshalBoth reads an object into a struct, and into members for writing it back.
 func unmarshalBoth(data []byte, fields any, members *jsonObject) error {
 	if err := json.Unmarshal(data, fields); err != nil {

@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -49,6 +51,9 @@ func updateLaunching(put *volleyv1.PutPoolRequest, s *environmentSettings, pools
 	}
 	base := cmp.Or(findPool(pools, basePoolOf(old)).GetPool().GetProvider().GetEc2(), old.GetProvider().GetEc2())
 	put.Pool.Provider, put.Pool.Scaling = proto.CloneOf(old.GetProvider()), cmp.Or(proto.CloneOf(old.GetScaling()), &volleyv1.Scaling{})
+	if s.ComputeResources.ScalingPolicy != nil { // it may take its delay back
+		put.Pool.Scaling.IdleMs = cmp.Or(findPool(pools, basePoolOf(old)).GetPool().GetScaling(), &volleyv1.Scaling{}).IdleMs
+	}
 	applyComputeResources(put.GetPool(), base, s.ComputeResources)
 	put.UpdateFields = append(put.UpdateFields, "provider", "scaling")
 	return nil
@@ -59,6 +64,9 @@ func applyComputeResources(pool *volleyv1.Pool, base *volleyv1.Ec2Provider, r *c
 	// Only CPUs count. The bound on machines lifts its default, and makes 0 mean none.
 	pool.Scaling.MaxCpus, pool.Scaling.MaxMachines = uint32(*r.MaxvCpus), new(uint32(*r.MaxvCpus))
 	pool.Scaling.MinCpus = uint32(*cmp.Or(r.MinvCpus, new(int32)))
+	if minutes, err := strconv.ParseUint(string(r.ScalingPolicy["minScaleDownDelayMinutes"]), 10, 31); err == nil && minutes > 0 {
+		pool.Scaling.IdleMs = new(int64(minutes) * time.Minute.Milliseconds())
+	}
 	ec2 := pool.GetProvider().GetEc2()
 	ec2.InstanceTypes, ec2.Subnets, ec2.LaunchTemplate = base.GetInstanceTypes(), base.GetSubnets(), base.GetLaunchTemplate()
 	ec2.Market = map[string]volleyv1.Market{"EC2": volleyv1.Market_MARKET_ON_DEMAND, "SPOT": volleyv1.Market_MARKET_SPOT}[r.Type]

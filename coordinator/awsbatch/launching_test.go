@@ -3,6 +3,7 @@
 package awsbatch_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -104,4 +105,23 @@ func TestUpdateOfLaunchingEnvironment(t *testing.T) {
 	}
 	resources, _ := describeEnvironment(h, "env")["computeResources"].(map[string]any)
 	wantMembers(t, resources, `{"desiredvCpus": 4}`)
+}
+
+func TestDryRunTellsOfInstancesAndGuesses(t *testing.T) {
+	h := newCloudHarness(t, ec2test.New())
+	template := strings.NewReplacer("MinvCpus: 2", "ImageId: ami-1, ScalingPolicy: {MinScaleDownDelayMinutes: 20}", "ml", `!Sub "${AWS::AccountId}-${AWS::Region}"`).Replace(launchingTemplate)
+	s := newStack(h, "env")
+	s.DryRun, s.RegionGuessed = true, true
+	wantParts(t, wantApply(h, "created env", s, template).Warnings, "launches no instances", "t.yaml:10: AWS::AccountId is the made-up", "pass --region")
+	setLaunchPool(h, "base")
+	s = newStack(h, "env")
+	for _, s.DryRun = range []bool{true, false} {
+		wantParts(t, wantApply(h, "created env", s, template).Warnings, "Env: ignoring imageId: the launch template", "will launch EC2 instances", "up to 8")
+	}
+	s.DryRun = true
+	wantParts(t, wantApply(h, "updated env", s, template, "Max", "64").Warnings, "up to 64")
+	wantParts(t, describeEnvironment(h, "env")["statusReason"], "ignoring imageId")
+	if idle := nativePool(h, "env").GetPool().GetScaling().GetIdleMs(); idle != 20*60_000 {
+		t.Errorf("instances may be idle for %d ms", idle)
+	}
 }

@@ -3,6 +3,7 @@
 package awsbatch
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,11 +21,17 @@ import (
 
 const policyKind = volleyv1.ResourceKind_RESOURCE_KIND_SCHEDULING_POLICY
 
-// fairsharePolicy keeps what a client has left out apart from zero, so that it is read back as it was written.
+// fairsharePolicy is stored as a client has written it.
 type fairsharePolicy struct {
 	ShareDecaySeconds  *int64            `json:"shareDecaySeconds,omitempty"`
 	ComputeReservation *int64            `json:"computeReservation,omitempty"`
 	ShareDistribution  []awspolicy.Share `json:"shareDistribution,omitzero"`
+}
+
+// withDefaults returns the policy as AWS describes it. p may be nil.
+func (p *fairsharePolicy) withDefaults() *fairsharePolicy {
+	p = cmp.Or(p, &fairsharePolicy{})
+	return &fairsharePolicy{cmp.Or(p.ShareDecaySeconds, new(int64)), cmp.Or(p.ComputeReservation, new(int64)), append([]awspolicy.Share{}, p.ShareDistribution...)}
 }
 
 // nativeShares returns the weights and settings that the policy stands for.

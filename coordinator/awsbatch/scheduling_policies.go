@@ -104,7 +104,7 @@ func (o policyOperations) describeSchedulingPolicies(ctx context.Context, call *
 	for _, arn := range r.ARNs {
 		name := awsid.Name(awsid.SchedulingPolicy, arn)
 		if i := slices.IndexFunc(policies, func(p *storedPolicy) bool { return p.name == name }); i >= 0 {
-			response.Policies = append(response.Policies, policyDetail{policyNames{name, call.ARN(awsid.SchedulingPolicy, name)}, policies[i].Fairshare, tagMap(policies[i].tags)})
+			response.Policies = append(response.Policies, policyDetail{policyNames{name, call.ARN(awsid.SchedulingPolicy, name)}, policies[i].Fairshare.withDefaults(), tagMap(policies[i].tags)})
 		}
 	}
 	return response, nil

@@ -49,7 +49,8 @@ func TestSchedulingPolicySettings(t *testing.T) {
 	h.invoke("CreateSchedulingPolicy", `{"name": "bare"}`)
 	h.invoke("UpdateSchedulingPolicy", `{"arn": "`+policyARN+`p"}`)
 	h.wantResponse("DescribeSchedulingPolicies", `{"arns": ["`+policyARN+`p", "`+policyARN+`none", "`+policyARN+`bare"]}`, `{"schedulingPolicies": [
-		{"name": "p", "arn": "`+policyARN+`p", "fairsharePolicy": `+fairshare+`, "tags": {"a": "b"}}, {"name": "bare", "arn": "`+policyARN+`bare", "tags": {}}]}`)
+		{"name": "p", "arn": "`+policyARN+`p", "fairsharePolicy": {"computeReservation": 0, `+fairshare[1:]+`, "tags": {"a": "b"}},
+		{"name": "bare", "arn": "`+policyARN+`bare", "fairsharePolicy": {"computeReservation": 0, "shareDecaySeconds": 0, "shareDistribution": []}, "tags": {}}]}`)
 	token := h.invoke("ListSchedulingPolicies", `{"maxResults": 1}`)["nextToken"]
 	h.wantResponse("ListSchedulingPolicies", fmt.Sprintf(`{"nextToken": %q}`, token), `{"schedulingPolicies": [{"arn": "`+policyARN+`p"}]}`)
 	for _, c := range [][3]string{

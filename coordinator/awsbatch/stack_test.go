@@ -419,6 +419,7 @@ func TestStackWithNewPropertiesAndWarnings(t *testing.T) {
 		got := wantApply(h, "created s-E, created s-Q, created s-D:1", stack, text).Warnings
 		if !slices.EqualFunc(got, []string{
 			`t.yaml:12: E.ComputeResources has the property "Tomorrow", which Volley does not know`,
+			`t.yaml:2: E: ignoring capacityTags, ecsSettings, managedInstancesProvider: `,
 			`t.yaml:15: Q has the property "Tomorrow"`,
 			`t.yaml:24: D.EcsProperties.TaskProperties[0].NetworkConfiguration has the property "Tomorrow"`,
 			`t.yaml:16: every job of D will fail to start: the volume "data" is in EFS`,

@@ -517,6 +517,20 @@ func (d *Dispatcher) Preempt(worker uint32, in time.Duration) bool {
 	return true
 }
 
+// NodeAddress returns the host of a node of a multi-node job that runs, or "".
+func (d *Dispatcher) NodeAddress(job uint64, node uint32) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if g := d.multiNodeJobs.byJob[job]; g != nil {
+		for _, m := range g.members {
+			if m.session != nil && slices.Contains(m.numbers, node) {
+				return m.session.addr()
+			}
+		}
+	}
+	return ""
+}
+
 // NotReady returns the workers that a multi-node job is waiting for;
 // none if the job has started or is unknown here.
 func (d *Dispatcher) NotReady(job uint64) []uint32 {

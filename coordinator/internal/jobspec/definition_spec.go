@@ -46,7 +46,7 @@ func checkDefinitionFields(spec *volleyv1.JobSpec) error {
 	spec.Tags = tags.Sorted(spec.GetTags())
 	aws := spec.GetAws()
 	return cmp.Or(
-		CheckLength("aws.id_prefix", aws.GetIdPrefix(), MaxKey), CheckLength("aws.json", aws.GetJson(), MaxAwsJSON),
+		CheckLength("aws.platform", aws.GetPlatform(), MaxKey), CheckLength("aws.id_prefix", aws.GetIdPrefix(), MaxKey), CheckLength("aws.json", aws.GetJson(), MaxAwsJSON),
 		CheckLength("aws.start_error", aws.GetStartError(), MaxAwsJSON), CheckLength("aws.share_identifier", aws.GetShareIdentifier(), maxShareIdentifier),
 	)
 }
@@ -88,7 +88,7 @@ func sortedParameters(list []*volleyv1.Label) ([]*volleyv1.Label, error) {
 // CheckDefinition validates a new definition, and returns what is stored of it.
 func CheckDefinition(given *volleyv1.Definition) (_ *volleyv1.Definition, err error) {
 	d := &volleyv1.Definition{Name: given.GetName(), Spec: given.GetSpec(), Tags: tags.Sorted(given.GetTags()), AwsJson: given.GetAwsJson(), PassEnv: given.GetPassEnv()}
-	if !NameRE.MatchString(d.GetName()) || digitsRE.MatchString(d.GetName()) {
+	if !NameRE.MatchString(d.GetName()) || digitsRE.MatchString(d.GetName()) && d.GetSpec().GetAws() == nil { // AWS Batch allows it
 		return nil, request.Invalid("name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit, and not only digits", request.Clip(d.GetName()))
 	}
 	if d.Parameters, err = sortedParameters(given.GetParameters()); err != nil {

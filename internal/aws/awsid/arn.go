@@ -62,3 +62,6 @@ func Name(kind Kind, nameOrARN string) string {
 	}
 	return nameOrARN
 }
+
+// MadeUpAccount is the account of a cluster that was told none.
+const MadeUpAccount = "123456789012"

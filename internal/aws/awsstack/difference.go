@@ -74,7 +74,7 @@ func compareValues(path string, was, is any) (found []difference) {
 
 // normalizeValue returns one spelling for all values that mean the same; nil for an empty one, and for a list.
 func normalizeValue(path string, v any) any {
-	if _, isList := v.([]any); isList || v == "" || v == false || v == 0.0 {
+	if _, isList := v.([]any); isList || v == "" || v == false || v == 0.0 || v == "LATEST" && strings.HasSuffix(path, ".platformVersion") {
 		return nil
 	}
 	text, isText := v.(string)

@@ -30,6 +30,8 @@ type reconciler struct {
 	others     map[string]*record
 	report     *Report
 	startError func(request []byte) string
+	// guesses has the warning for each pseudo parameter whose value nobody has given, until it is used.
+	guesses map[string]string
 }
 
 func (r *reconciler) encodeRecord() string {
@@ -107,6 +109,26 @@ func (r *reconciler) noteWarnings(file string, w *wanted) {
 	if reason := r.startError(request); reason != "" {
 		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: every job of %s will fail to start: %s", file, w.Line, w.ID, reason))
 	}
+}
+
+func (r *reconciler) noteGuess(file string, line int, parameter string) {
+	if warning := r.guesses[parameter]; warning != "" {
+		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: %s %s", file, line, parameter, warning))
+		delete(r.guesses, parameter)
+	}
+}
+
+// noteEffects warns of what an applied resource ignores, and of the instances that it launches.
+func (r *reconciler) noteEffects(ctx context.Context, file string, w *wanted) error {
+	if w.kind.kind != awsid.JobDefinition && w.kind.kind != awsid.ComputeEnvironment {
+		return nil
+	}
+	var warnings []string
+	err := r.api.callAndDecode(ctx, "Check"+w.kind.shape, w.request, &warnings)
+	for _, warning := range warnings {
+		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: %s: %s", file, w.Line, w.ID, warning))
+	}
+	return err
 }
 
 // applyResource creates or updates a resource, and returns its ARN.

@@ -42,7 +42,9 @@ type Stack struct {
 	// Scope has the region of a new stack; with RegionGiven also that of an old one.
 	Scope       awsid.Scope
 	RegionGiven bool
-	Conn        grpc.ClientConnInterface
+	// RegionGuessed: not even the environment has named one.
+	RegionGuessed bool
+	Conn          grpc.ClientConnInterface
 	// NewInvoker returns the operations of AWS Batch on a connection, which is Conn with a lock or without writes.
 	NewInvoker func(grpc.ClientConnInterface, awsid.Scope) Invoker
 	// CheckRequest returns what the coordinator would refuse a write with.
@@ -237,6 +239,13 @@ func (s Stack) newReconciler(ctx context.Context, name string, conn grpc.ClientC
 		}
 		r.report.Values = []ValueNote{{Kind: "flag", Name: "--region", Was: &was, Is: &scope.Region}}
 	}
+	r.guesses = map[string]string{}
+	if scope.Account == awsid.MadeUpAccount {
+		r.guesses["AWS::AccountId"] = "is the made-up " + scope.Account + ": name your account with `volley aws set --account`, and apply again"
+	}
+	if s.RegionGuessed && (r.record.Region == "" || s.ResetValues) {
+		r.guesses["AWS::Region"] = "is taken to be " + scope.Region + ": pass --region if yours is another"
+	}
 	r.record.Region = scope.Region
 	r.jobs = &jobGuard{next: s.NewInvoker(conn, scope), queues: volleyv1.NewQueueServiceClient(conn), ended: map[string]uint64{}}
 	r.api = batchAPI{scope, r.jobs.invokeGuarded, volleyv1.NewScheduleServiceClient(conn), volleyv1.NewNotifyServiceClient(conn)}
@@ -258,6 +267,7 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 	e, err := cloudformation.NewEvaluator(t, cloudformation.Inputs{
 		Parameters: values.Parameters, Imports: imports, Attributes: values.Attributes,
 		StackName: r.name, Partition: r.api.Partition(), Region: r.api.Region, Account: r.api.Account,
+		OnPseudoParameter: func(name string, line int) { r.noteGuess(t.File, line, name) },
 	})
 	if err != nil {
 		return err
@@ -292,6 +302,9 @@ func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Templat
 			}
 			applied = append(applied, w)
 			r.noteWarnings(t.File, w)
+			if err := r.noteEffects(ctx, t.File, w); err != nil {
+				return err
+			}
 		}
 		e.SetAttribute(w.ID, arn)
 		e.SetAttribute(w.ID+"."+w.kind.arnAttribute, arn)

@@ -23,6 +23,8 @@ type Inputs struct {
 	Attributes map[string]string
 
 	StackName, Partition, Region, Account string
+	// OnPseudoParameter may be nil. It is called for each use of one, such as AWS::Region.
+	OnPseudoParameter func(name string, line int)
 }
 
 const (
@@ -413,6 +415,9 @@ func (e *Evaluator) serviceARN(service, resource string) string {
 }
 
 func (e *Evaluator) pseudoParameter(line int, name string) *Value {
+	if e.in.OnPseudoParameter != nil && strings.HasPrefix(name, "AWS::") {
+		e.in.OnPseudoParameter(name, line)
+	}
 	switch name {
 	case "AWS::NoValue":
 		return &Value{Line: line}
