@@ -436,6 +436,10 @@ systemd-vm: ## Kill the worker under systemd and cgroup v2, in QEMU (Debian, roo
 project-sklearn: ## Run a project with scikit-learn by hand, with volley run, and on workers that never saw it
 	$(GO) test ./test/e2e -run 'TestProject$$' -count 1 -v -packages 'scikit-learn==1.7.2'
 
+# install-conda installs packages of conda-forge ($1) into the target's folder.
+install-conda = command -v micromamba >/dev/null || { echo 'micromamba is missing: see https://mamba.readthedocs.io'; exit 1; }; \
+	rm -rf '$(@D)' && micromamba create -q -y -p '$(@D)' --override-channels -c conda-forge $(1)
+
 # Debian's Open MPI, which `make test` uses, is version 4.
 OPENMPI5 := $(CURDIR)/.bin/openmpi-5.0.11
 
@@ -444,40 +448,35 @@ openmpi5: $(OPENMPI5)/installed ## Run the MPI test with Open MPI 5 of conda-for
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestMPI$$' -count 1 -v -mpi '$(OPENMPI5)'
 
 $(OPENMPI5)/installed:
-	@command -v micromamba >/dev/null || { echo 'micromamba is missing: see https://mamba.readthedocs.io'; exit 1; }
-	rm -rf '$(OPENMPI5)'
-	micromamba create -q -y -p '$(OPENMPI5)' --override-channels -c conda-forge openmpi=5.0.11 mpi4py=4.1.1 python=3.14.8
+	$(call install-conda,openmpi=5.0.11 mpi4py=4.1.1 python=3.14.8)
 	touch '$@'
 
 # Of what `make dist` builds: a semantic version, and the name in the image's archive.
 VERSION ?= 0.0.0-dev
+override VERSION := $(VERSION:v%=%)
 IMAGE ?= localhost/volley:$(VERSION)
 
 # install-debian installs packages ($1) unless they are there.
 install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-remove --no-install-recommends $(1); } || \
 	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
 
-.PHONY: dist
-dist: dist-image dist-chart dist-wheel dist-archive dist-linux ## Build all that is distributed, into dist (VERSION=1.2.3)
-	@$(MAKE) --no-print-directory dist-checksums
+DIST_TARGETS := $(addprefix dist-,$(subst /,-,$(PLATFORMS)))
 
-.PHONY: dist-checksums
-dist-checksums:
+.PHONY: dist
+dist: ## Build all that is distributed, into an empty dist (Debian or Ubuntu; needs micromamba; VERSION=1.2.3)
+	rm -rf dist
+	@$(MAKE) --no-print-directory $(DIST_TARGETS) dist-image dist-chart
 	cd dist && sha256sum volley* >SHA256SUMS
 
-# What the packages for this machine's platform hold.
-STAGE := $(CURDIR)/.bin/stage
+# Compilers that link against glibc 2.17, as manylinux2014 wants.
+GCC_VERSION := 15.2.0
+GCC := $(CURDIR)/.bin/gcc-$(GCC_VERSION)
 
-.PHONY: dist-program
-dist-program:
-	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w -X main.release=v$(VERSION)' -o '$(STAGE)/volley' ./cmd/volley
-	mkdir -p dist '$(STAGE)/completions' '$(STAGE)/systemd'
-	cp LICENSE NOTICE '$(STAGE)' && cp packaging/systemd/*.service '$(STAGE)/systemd'
-	set -e; cd '$(STAGE)'; for shell in bash fish zsh; do ./volley completion $$shell >completions/volley.$$shell; done
-
-.PHONY: dist-archive
-dist-archive: dist-program ## Build the archive for this platform
-	tar -C '$(STAGE)' -czf "dist/volley_$(VERSION)_$$($(GO) env GOOS)_$$($(GO) env GOARCH).tar.gz" volley LICENSE NOTICE completions systemd
+$(GCC)/installed:
+	$(call install-conda,$(foreach arch,64 aarch64,gcc_impl_linux-$(arch)=$(GCC_VERSION) sysroot_linux-$(arch)=2.17))
+	@# Otherwise programs look for their libraries in this folder, on every machine.
+	sed -i 's|-rpath $(GCC)/lib||' '$(GCC)'/lib/gcc/*/*/specs
+	touch '$@'
 
 NFPM_VERSION := 2.45.2
 NFPM := $(CURDIR)/.bin/nfpm-$(NFPM_VERSION)/nfpm
@@ -485,20 +484,37 @@ NFPM := $(CURDIR)/.bin/nfpm-$(NFPM_VERSION)/nfpm
 $(NFPM):
 	CGO_ENABLED=0 GOBIN='$(@D)' $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(NFPM_VERSION)
 
-.PHONY: dist-linux
-dist-linux: dist-program $(NFPM) ## Build the .deb and the .rpm for this architecture (Linux)
-	set -e; cd '$(STAGE)/systemd'; for unit in *.service; do sed 's|/usr/local/bin/|/usr/bin/|' $$unit >../$$unit; done
-	set -e; export VERSION='$(VERSION)' GOARCH=$$($(GO) env GOARCH); \
-	export GLIBC=$$({ echo 2.17; grep -ao 'GLIBC_2\.[0-9]*' '$(STAGE)/volley' | cut -d_ -f2; } | sort -V | tail -1); \
-	for kind in deb rpm; do '$(NFPM)' package --config packaging/linux/nfpm.yaml --packager $$kind --target dist; done
+# The program as the tests build it. It writes the shell completions for all platforms.
+.PHONY: .bin/host/volley
+.bin/host/volley:
+	$(call build-tool,go.mod,./cmd/volley)
 
-.PHONY: test-deb
-test-deb: dist-linux ## Install the .deb into an empty root folder, and run a job with it (Debian, root)
-	packaging/linux/test-deb "$$(ls -t dist/*.deb | head -1)"
+PACKAGE = GO='$(GO)' NFPM='$(NFPM)' HOST_VOLLEY=.bin/host/volley VERSION='$(VERSION)' packaging/build
 
-.PHONY: dist-wheel
-dist-wheel: dist-program ## Build the Python wheel for this platform
-	VOLLEY_VERSION='$(VERSION)' VOLLEY_WHEEL_BINARY='$(STAGE)/volley' python3 -m pip wheel --quiet --no-deps --wheel-dir dist ./python
+# A compiler is named without its folder, so that clones share Go's cache.
+dist-linux-amd64: DIST_ENV = GOOS=linux GOARCH=amd64 CGO_ENABLED=1 CC=x86_64-conda-linux-gnu-gcc
+dist-linux-arm64: DIST_ENV = GOOS=linux GOARCH=arm64 CGO_ENABLED=1 CC=aarch64-conda-linux-gnu-gcc
+dist-darwin-amd64: DIST_ENV = GOOS=darwin GOARCH=amd64 CGO_ENABLED=0
+dist-darwin-arm64: DIST_ENV = GOOS=darwin GOARCH=arm64 CGO_ENABLED=0
+dist-linux-amd64 dist-linux-arm64: $(GCC)/installed $(NFPM)
+
+# NVML's functions must be bound lazily: its library is loaded after the start, if there is one.
+.PHONY: $(DIST_TARGETS)
+$(DIST_TARGETS): dist-%: .bin/host/volley
+	PATH="$(GCC)/bin:$$PATH" $(DIST_ENV) $(GO) build -ldflags '-s -w -X main.release=v$(VERSION) -extldflags=-Wl,-z,lazy' -o .bin/$*/volley ./cmd/volley
+	$(PACKAGE) .bin/$*/volley $* dist wheel archive $(if $(filter linux-%,$*),deb rpm)
+
+.PHONY: test-packages
+test-packages: .bin/host/volley $(NFPM) ## Install a wheel and a .deb of the tests' program, and run jobs with them (Linux)
+	rm -rf .bin/packages
+	$(PACKAGE) $< "linux-$$($(GO) env GOARCH)" .bin/packages wheel deb
+	packaging/test/install .bin/packages/*
+
+.PHONY: test-dist
+test-dist: $(GCC)/installed ## Check, install and run what make dist has built (Debian or Ubuntu, root)
+	@$(call install-debian,qemu-user rpm unzip)
+	@$(call install-python,.bin/dist-tests,packaging/test/requirements.txt)
+	PATH="$(CURDIR)/.bin/dist-tests/bin:$(GCC)/bin:$$PATH" packaging/test/dist dist
 
 # Without cgo, since pods copy the program into any image.
 .PHONY: dist-image
@@ -521,10 +537,8 @@ test-kubernetes: dist-image dist-chart $(KUBERNETES)/installed ## Run the chart 
 	PATH="$(CURDIR)/.bin/image:$(KUBERNETES)/bin:$$PATH" test/kubernetes/with-cluster .bench/kubernetes '$(CURDIR)/test/kubernetes/scenarios' '$(IMAGE)'
 
 $(KUBERNETES)/installed:
-	@command -v micromamba >/dev/null || { echo 'micromamba is missing: see https://mamba.readthedocs.io'; exit 1; }
-	rm -rf '$(KUBERNETES)'
-	micromamba create -q -y -p '$(KUBERNETES)' --override-channels -c conda-forge kubernetes-server=1.34.3 kubernetes-node=1.34.3 \
-		kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4
+	$(call install-conda,kubernetes-server=1.34.3 kubernetes-node=1.34.3 \
+		kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4)
 	touch '$@'
 
 .PHONY: fuzz

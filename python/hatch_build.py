@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Puts the volley program into the wheel: the one that VOLLEY_WHEEL_BINARY names, or one that Go builds."""
+"""Puts the volley program into the wheel: the one that VOLLEY_WHEEL_BINARY names, or one that Go builds.
+
+VOLLEY_WHEEL_PLATFORM is the platform tag of a program for another machine.
+"""
 
 import os
 import platform
@@ -45,9 +48,11 @@ class ProgramHook(BuildHookInterface):
         program = Path(given) if given else Path(self.scratch.name, "volley")
         if not given:
             build_program(repository, program)
-        build_data.update(pure_python=False, tag=f"py3-none-{platform_tag(program)}")
+        tag = os.environ.get("VOLLEY_WHEEL_PLATFORM") or platform_tag(program)
+        build_data.update(pure_python=False, tag=f"py3-none-{tag}")
         build_data["shared_scripts"][str(program)] = "volley"
-        build_data["extra_metadata"].update({str(repository / name): name for name in ("LICENSE", "NOTICE")})
+        licenses = [repository / "LICENSE", repository / "NOTICE", *program.parent.glob("THIRD_PARTY_LICENSES")]
+        build_data["extra_metadata"].update({str(path): path.name for path in licenses})
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self.scratch.cleanup()

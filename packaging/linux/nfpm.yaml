@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The .deb and the .rpm of `make dist-linux`.
+# The .deb and the .rpm of packaging/build, whose staging folder the sources are in.
 name: volley
 version: ${VERSION}
 arch: ${GOARCH}
@@ -9,17 +9,18 @@ license: Apache-2.0
 section: utils
 umask: 0o022
 contents:
-  - {src: .bin/stage/volley, dst: /usr/bin/volley}
-  - {src: .bin/stage/*.service, dst: /usr/lib/systemd/system/}
-  - {src: .bin/stage/completions/volley.bash, dst: /usr/share/bash-completion/completions/volley}
-  - {src: .bin/stage/completions/volley.fish, dst: /usr/share/fish/vendor_completions.d/volley.fish}
-  - {src: .bin/stage/completions/volley.zsh, dst: /usr/share/zsh/vendor-completions/_volley, packager: deb}
-  - {src: .bin/stage/completions/volley.zsh, dst: /usr/share/zsh/site-functions/_volley, packager: rpm}
+  - {src: volley, dst: /usr/bin/volley}
+  - {src: units/*.service, dst: /usr/lib/systemd/system/}
+  - {src: completions/volley.bash, dst: /usr/share/bash-completion/completions/volley}
+  - {src: completions/volley.fish, dst: /usr/share/fish/vendor_completions.d/volley.fish}
+  - {src: completions/volley.zsh, dst: /usr/share/zsh/vendor-completions/_volley, packager: deb}
+  - {src: completions/volley.zsh, dst: /usr/share/zsh/site-functions/_volley, packager: rpm}
   - {src: LICENSE, dst: /usr/share/doc/volley/copyright}
   - {src: NOTICE, dst: /usr/share/doc/volley/NOTICE}
+  - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/volley/THIRD_PARTY_LICENSES}
   - {dst: /etc/volley, type: dir}
 scripts:
-  postinstall: packaging/linux/postinstall
+  postinstall: postinstall
 overrides:
-  deb: {depends: ["libc6 (>= ${GLIBC})", passwd]}
-  rpm: {depends: ["glibc >= ${GLIBC}", /usr/sbin/useradd]}
+  deb: {depends: ["libc6 (>= 2.17)", passwd]}
+  rpm: {depends: ["glibc >= 2.17", /usr/sbin/useradd]}

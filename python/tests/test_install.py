@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -18,17 +17,14 @@ print(sum(volley.map(square, range(1000))))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("source", ["wheel", "folder", "git"])
+@pytest.mark.parametrize("source", ["folder", "git"])
 def test_install_and_run(source, tmp_path_factory, monkeypatch):
-    program, environment = os.environ["VOLLEY_BINARY"], tmp_path_factory.mktemp("venv")
+    environment = tmp_path_factory.mktemp("venv")
     monkeypatch.delenv("VOLLEY_BINARY")
     monkeypatch.delenv("PYTHONPATH")
     subprocess.check_call([sys.executable, "-m", "venv", "--without-pip", environment])
     pip = [sys.executable, "-m", "pip", "--python", environment]
     package = f"git+{REPOSITORY.as_uri()}#subdirectory=python" if source == "git" else REPOSITORY / "python"
-    if source == "wheel":
-        subprocess.check_call([*pip, "wheel", "--no-deps", package], env={**os.environ, "VOLLEY_WHEEL_BINARY": program})
-        (package,) = Path().glob("*.whl")
     subprocess.check_call([*pip, "install", package])
 
     Path("squares.py").write_text(SCRIPT)
