@@ -35,8 +35,8 @@ func graphQLRefusal(resp *http.Response) (refused bool, hold time.Duration) {
 			}
 		}
 	}
-	if json.Unmarshal(peekJSON(resp), &answer) != nil || !slices.ContainsFunc(answer.Errors, func(e graphQLError) bool {
-		return e.Type == "RATE_LIMITED" || e.Extensions.Code == "THROTTLED"
+	if json.Unmarshal(peekData(resp), &answer) != nil || !slices.ContainsFunc(answer.Errors, func(e graphQLError) bool {
+		return e.Type == "RATE_LIMITED" || e.Type == "RATE_LIMIT" || e.Extensions.Code == "THROTTLED"
 	}) {
 		return false, 0
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxPageBytes bounds a JSON object that is searched for links, since it is held in memory.
+	// maxPageBytes bounds a page that is searched for links, since it is held in memory.
 	maxPageBytes = 16 << 20
 	// maxLinkDepth is that of meta.pagination.links.next.
 	maxLinkDepth = 4
@@ -56,10 +56,16 @@ func rewriteHeaderLinks(resp *http.Response, rewrite linkRewriter) {
 	}
 }
 
-// rewriteBodyLinks rewrites the links to the next page in a body that begins with a JSON object. It waits for
-// that object only, so streams go on. A body without such links keeps its bytes and its encoding.
+// rewriteBodyLinks rewrites the links to the next page. A body without such links keeps its bytes and its encoding.
 func rewriteBodyLinks(resp *http.Response, rewrite linkRewriter) {
-	if resp.StatusCode != http.StatusOK || resp.ContentLength > maxPageBytes || !strings.Contains(resp.Header.Get("Content-Type"), "json") {
+	rewritePage := rewriteJSONPage
+	if kind := resp.Header.Get("Content-Type"); xmlTypeRE.MatchString(kind) {
+		rewritePage = rewriteXMLPage
+	} else if !strings.Contains(kind, "json") {
+		return
+	}
+	// Some APIs give the status 206 to every page but the last.
+	if resp.StatusCode/100 != 2 || strings.HasPrefix(resp.Header.Get("Content-Range"), "bytes") || resp.ContentLength > maxPageBytes {
 		return
 	}
 	body := peekBody(resp)
@@ -67,25 +73,32 @@ func rewriteBodyLinks(resp *http.Response, rewrite linkRewriter) {
 	if err != nil {
 		return
 	}
-	decoder := json.NewDecoder(io.LimitReader(plain, maxPageBytes))
+	if page := rewritePage(plain, rewrite); page != nil {
+		body.seen = nil
+		resp.Body, resp.ContentLength = readCloser{io.MultiReader(page, plain), resp.Body}, -1
+		for _, name := range []string{"Content-Length", "Content-Encoding", "Content-Md5", "Content-Digest"} {
+			resp.Header.Del(name)
+		}
+	}
+}
+
+// rewriteJSONPage returns what it has read of body with other links; nil: it has none. It waits only for an object
+// at the beginning, so streams go on.
+func rewriteJSONPage(body io.Reader, rewrite linkRewriter) io.Reader {
+	decoder := json.NewDecoder(io.LimitReader(body, maxPageBytes))
 	var first [1]byte
 	var page json.RawMessage
 	if decoder.More() { // skips white space
 		_, _ = decoder.Buffered().Read(first[:])
 	}
 	if first[0] != '{' || decoder.Decode(&page) != nil {
-		return
+		return nil
 	}
 	replacements := listLinkReplacements(page, "", maxLinkDepth, rewrite)
 	if len(replacements) == 0 {
-		return
+		return nil
 	}
-	body.seen = nil
-	rewritten := strings.NewReplacer(replacements...).Replace(string(page))
-	resp.Body, resp.ContentLength = readCloser{io.MultiReader(strings.NewReader(rewritten), decoder.Buffered(), plain), resp.Body}, -1
-	for _, name := range []string{"Content-Length", "Content-Encoding", "Content-Md5", "Content-Digest"} {
-		resp.Header.Del(name)
-	}
+	return io.MultiReader(strings.NewReader(strings.NewReplacer(replacements...).Replace(string(page))), decoder.Buffered())
 }
 
 // listLinkReplacements returns pairs of old and new JSON strings for the absolute links to the next page in the value

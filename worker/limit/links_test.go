@@ -31,6 +31,14 @@ func TestLinksLeadThroughTheProxy(t *testing.T) {
 		{"", `{"links":[{"href":"API/a"},{"href":"API/b","rel":"next"}]}`, `{"links":[{"href":"API/a"},{"href":"BASE/b","rel":"next"}]}`},
 		{"", `{"items":[{"next":"API/b"}],"next_episode":"API/c","next":"/v1/b"}`, ""},
 		{"", `{"next":"API/b"`, ""},
+		{"", `<feed><id>API/b</id><link href="API/b('x')?a&amp;b&#38;c" rel="next"/></feed>`, `<feed><id>API/b</id><link href="BASE/b('x')?a&amp;b&#38;c" rel="next"/></feed>`},
+		{"", `<rss><channel><a:link rel='next' href='API/b'/></channel></rss>`, `<rss><channel><a:link rel='next' href='BASE/b'/></channel></rss>`},
+		{"", `<w:Features schema="API/b" next="API/b?2"/>`, `<w:Features schema="API/b" next="BASE/b?2"/>`},
+		{"", `<r><NextPage><![CDATA[API/b]]></NextPage></r>`, `<r><NextPage><![CDATA[BASE/b]]></NextPage></r>`},
+		{"", "<?xml encoding='latin1'?><r>\xe9&nbsp;<next> API/b</next></r>\n", "<?xml encoding='latin1'?><r>\xe9&nbsp;<next> BASE/b</next></r>\n"},
+		{"", `<feed><entry><link rel="next" href="API/b"/></entry><link href="API/a"/></feed>`, ""},
+		{"", `</a><next>API/b`, ""},
+		{"", `<r><next>API/b</ne`, ""},
 	} {
 		from := strings.NewReplacer("API/", api+"/").Replace(tt.from)
 		want := strings.NewReplacer("API/", api+"/").Replace(tt.want)
@@ -40,6 +48,9 @@ func TestLinksLeadThroughTheProxy(t *testing.T) {
 		resp := &http.Response{
 			StatusCode: http.StatusOK, Request: &http.Request{URL: asked}, Body: io.NopCloser(strings.NewReader(from)),
 			Header: http.Header{"Content-Type": {"application/hal+json"}, tt.header: {from}},
+		}
+		if strings.HasPrefix(from, "<") {
+			resp.Header.Set("Content-Type", "application/atom+xml; type=feed")
 		}
 		_ = r.rewriteLinks(resp)
 		got, err := io.ReadAll(resp.Body)
@@ -94,5 +105,20 @@ func TestJSONStreamFlowsAndItsBreakIsNoticed(t *testing.T) {
 			t.Errorf("%s: got %s, %v", beginning, got, err)
 		}
 		_ = resp.Body.Close()
+	}
+}
+
+func TestPartialPageIsRewrittenUnlessItIsOfBytes(t *testing.T) {
+	t.Parallel()
+	const page = `{"next":"http://127.0.0.1/b"}`
+	for part, want := range map[string]string{"items 0-9/99": `{"next":"NEW"}`, "bytes 0-28/99": page} {
+		resp := &http.Response{
+			StatusCode: http.StatusPartialContent, Body: io.NopCloser(strings.NewReader(page)),
+			Header: http.Header{"Content-Type": {"application/json"}, "Content-Range": {part}},
+		}
+		rewriteBodyLinks(resp, func(*url.URL) string { return "NEW" })
+		if got, _ := io.ReadAll(resp.Body); string(got) != want {
+			t.Errorf("%s: %s, want %s", part, got, want)
+		}
 	}
 }

@@ -21,6 +21,10 @@ const statusOverloaded = 529
 // none.
 const secondaryPause = time.Minute
 
+// throttledCodeRE matches the error codes of APIs that throttle with another status than 429, as Google's and Amazon's do.
+var throttledCodeRE = lazyregexp.New(`(?i)(?:"(?:reason|_*type|code|error_?(?:code|name)?)"\s*:\s*"|<Code>)(?:[\w.]+#)?` +
+	`(?:(?:user)?rate_?limit(?:ed|_?exceeded)?|request_?limit_?exceeded|throttl(?:ed|ing|e_violation)|too_?many_?requests|slowdown)(?:exception)?["<]`)
+
 // parseRefusal reports whether a response means that the request was throttled and not served, and
 // returns the pause that it asks for; 0: none.
 func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.Duration) {
@@ -31,6 +35,10 @@ func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.D
 		}
 	case http.StatusTooManyRequests, statusOverloaded:
 		refused = true
+	case http.StatusBadRequest:
+		if !throttledCodeRE.Match(peekData(resp)) {
+			return false, 0 // even if it has used up the quota
+		}
 	case http.StatusServiceUnavailable, http.StatusForbidden: // throttling only if the headers or the body say so
 	default:
 		return false, 0
@@ -39,11 +47,11 @@ func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.D
 	if hold > 0 {
 		return true, hold
 	}
-	text := peekJSON(resp)
+	text := peekData(resp)
 	if bytes.Contains(text, []byte("secondary rate limit")) {
 		return true, secondaryPause
 	}
-	if refused = refused || found; refused {
+	if refused = refused || found || throttledCodeRE.Match(text); refused {
 		hold = bodyHold(text)
 	}
 	return refused, hold
@@ -178,15 +186,15 @@ func bodyHold(text []byte) time.Duration {
 	return d
 }
 
-// peekJSON returns the decompressed beginning of a JSON response, without consuming the body.
-func peekJSON(resp *http.Response) []byte {
-	if resp.Body == nil || !strings.Contains(resp.Header.Get("Content-Type"), "json") {
+// peekData returns the decompressed beginning of a response in JSON or XML, without consuming the body.
+func peekData(resp *http.Response) []byte {
+	if kind := resp.Header.Get("Content-Type"); resp.Body == nil || !strings.Contains(kind, "json") && !xmlTypeRE.MatchString(kind) {
 		return nil
 	}
 	return peekText(resp)
 }
 
-// peekText is peekJSON for any type of content.
+// peekText is peekData for any type of content.
 func peekText(resp *http.Response) []byte {
 	r, err := decompress(peekBody(resp), resp.Header.Values("Content-Encoding"))
 	if err != nil {

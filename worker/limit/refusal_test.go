@@ -214,3 +214,29 @@ func FuzzEstimate(f *testing.F) {
 		tl.parseUsage()
 	})
 }
+
+func TestRefusalByErrorCode(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		status     int
+		kind, body string
+		want       bool
+	}{
+		{403, "json", `{"error": {"errors": [{"reason": "userRateLimitExceeded"}]}}`, true},
+		{400, "x-amz-json-1.1", `{"__type":"a.b#ThrottlingException"}`, true},
+		{503, "xml", `<Error><Code>SlowDown</Code></Error>`, true},
+		{200, "json", `{"errors":[{"type":"RATE_LIMIT"}]}`, true},
+		{200, "json", `{"data":{"type":"RATE_LIMIT"}}`, false},
+		{400, "json", `{"code":"rate_limit_invalid","field":"rate_limit"}`, false},
+		{403, "json", `{"reason":"forbidden"}`, false},
+	} {
+		resp := &http.Response{
+			StatusCode: tt.status, Header: http.Header{"Content-Type": {"application/" + tt.kind}},
+			Request: httptest.NewRequest(http.MethodPost, "/graphql", nil), Body: io.NopCloser(strings.NewReader(tt.body)),
+		}
+		refused, _ := parseRefusal(resp, time.Now())
+		if body, _ := io.ReadAll(resp.Body); refused != tt.want || string(body) != tt.body {
+			t.Errorf("%+v: %t, %s", tt, refused, body)
+		}
+	}
+}
