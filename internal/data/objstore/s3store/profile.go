@@ -42,21 +42,39 @@ func readSharedFiles() (files sharedFiles) {
 	return files
 }
 
-var quotedProfile = lazyregexp.New(`\[profile +["'](.+)["']\]`)
-
-// normalizeSharedFile removes what makes the SDK overlook a profile: the byte order marks and UTF-16 of
-// Windows, and the quotes that `aws configure` puts around a name with spaces.
+// normalizeSharedFile changes what the SDK misreads: the byte order marks and UTF-16 of Windows, the quotes that
+// `aws configure` puts around a name with spaces, a command whose outer quotes it would strip, and a mode that it lacks.
 func normalizeSharedFile(text string) string {
 	text, _, _ = transform.String(unicode.BOMOverride(transform.Nop), text) // it replaces what is invalid
-	return quotedProfile.ReplaceAllString(text, "[profile $1]")
+	text = quotedWords.ReplaceAllString(legacyRetries.ReplaceAllString(text, ""), `$1"$2"`)
+	return quotedSection.ReplaceAllString(text, "[$1 $2]")
+}
+
+func currentProfile() string {
+	return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
+}
+
+// normalize also copies to the config file what the SDK drops from the credentials file if a profile is in both.
+func (f sharedFiles) normalize() sharedFiles {
+	text, section := normalizeSharedFile(f[0]), "[profile "+currentProfile()+"]"
+	if currentProfile() == "default" && !strings.Contains(text, section) {
+		section = "[default]"
+	}
+	for name, value := range (sharedFiles{1: f[1]}).parseProfile() {
+		switch name {
+		case "endpoint_url", "services", "ignore_configured_endpoint_urls", "request_checksum_calculation", "response_checksum_validation":
+			text += "\n" + section + "\n" + name + " = " + value
+		}
+	}
+	return sharedFiles{text, normalizeSharedFile(f[1])}
 }
 
 // loadSDKConfig has the SDK read the environment and the files. It takes only paths, so it gets private
 // copies of the files that it would misread.
 func (f sharedFiles) loadSDKConfig(ctx context.Context, options ...func(*config.LoadOptions) error) (aws.Config, error) {
 	paths := sharedFilePaths()
-	for i, text := range f {
-		if normal := normalizeSharedFile(text); normal != text {
+	for i, normal := range f.normalize() {
+		if normal != f[i] {
 			file, err := os.CreateTemp("", "volley-aws-")
 			if err != nil {
 				return aws.Config{}, err
@@ -73,14 +91,16 @@ func (f sharedFiles) loadSDKConfig(ctx context.Context, options ...func(*config.
 }
 
 var (
-	sectionLine = lazyregexp.New(`^\s*\[\s*(?:profile\s+)?(.*?)\s*\]`)
-	settingLine = lazyregexp.New(`^(\s*)(\w+)\s*[=:]\s*["']?(.*?)["']?(?:\s+[#;].*)?\s*$`)
+	quotedSection = lazyregexp.New(`\[([\w-]+) +["'](.+)["']\]`)
+	quotedWords   = lazyregexp.New(`(?m)^(\s*credential_process\s*=\s*)(".*".*"|'.*'.*')\s*$`)
+	legacyRetries = lazyregexp.New(`(?m)^\s*retry_mode\s*=\s*legacy\b`)
+	sectionLine   = lazyregexp.New(`^\s*\[\s*(?:profile\s+)?(.*?)\s*\]`)
+	settingLine   = lazyregexp.New(`^(\s*)(\w+)\s*[=:]\s*["']?(.*?)["']?(?:\s+[#;].*)?\s*$`)
 )
 
 // parseProfile returns the settings of the current profile, since the SDK keeps to itself those that only
 // the AWS command line uses. A nested one has a name such as s3.addressing_style.
 func (f sharedFiles) parseProfile() map[string]string {
-	wanted := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
 	profile := map[string]string{}
 	var section, parent string
 	var parentIndent int
@@ -89,7 +109,7 @@ func (f sharedFiles) parseProfile() map[string]string {
 			section, parent = m[1], ""
 		}
 		m := settingLine.FindStringSubmatch(line)
-		if m == nil || section != wanted {
+		if m == nil || section != currentProfile() {
 			continue
 		}
 		switch indent, name, value := len(m[1]), strings.ToLower(m[2]), m[3]; {

@@ -120,3 +120,28 @@ func TestRetryAfterIsKept(t *testing.T) {
 		}
 	})
 }
+
+func TestFilesAreReadAsByTheCLI(t *testing.T) {
+	const right, wrong = "endpoint_url = http://127.0.0.1:0\n", "endpoint_url = http://127.0.0.1:0/wrong\n"
+	const key = "aws_access_key_id = k\naws_secret_access_key = s\n"
+	for _, tt := range []struct{ profile, config, credentials string }{
+		{"default", "[default]\n" + key + wrong, right},
+		{"default", "[profile default]\n" + key + wrong, right},
+		{"a b", "[profile 'a b']\n" + wrong, key + right},
+		{"lab", "", key + right},
+		{"default", "[default]\n" + wrong + "[services 'a b']\ns3 =\n " + right, key + "services = a b"},
+		{"default", "[default]\nretry_mode = legacy\n" + right, key},
+		{"default", "[default]\n" + `credential_process = 'echo' '{"Version":1,"AccessKeyId":"k","SecretAccessKey":"s"}'` + "\r\n" + right, ""},
+	} {
+		useConfig(t, tt.config)
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		t.Setenv("AWS_PROFILE", tt.profile)
+		t.Setenv("AWS_SHARED_CREDENTIALS_FILE", "~/credentials")
+		if err := os.WriteFile(expandHome("~/credentials"), []byte("["+tt.profile+"]\n"+tt.credentials), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := NewSession(t.Context(), Config{}, nil); err != nil || !s.Signed() || s.Settings.Endpoint != "http://127.0.0.1:0" {
+			t.Errorf("%q: %+v, %v", tt, s, err)
+		}
+	}
+}
