@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/volley-batch/volley/internal/image"
 )
 
 const rootHelp = `Volley runs array jobs, sweeps, maps and multi-node jobs on your own machines.
@@ -36,7 +38,7 @@ func execute(ctx context.Context, a *app, args []string) int {
 	root := newRootCommand(a)
 	fixCompletionErrors(root)
 	root.SetArgs(args)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := root.ExecuteContextC(image.WithPauseNote(ctx, func(note string) { fmt.Fprintln(a.err, note) }))
 	if err != nil && strings.HasPrefix(err.Error(), "unknown command") {
 		err = &usageError{err: err, command: "volley"}
 	}

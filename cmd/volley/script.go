@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
+	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -66,7 +67,7 @@ func executeForScript(ctx context.Context, a *app, args []string) int {
 	if operation == nil {
 		return execute(ctx, a, args)
 	}
-	err = operation(ctx, a, args[1:])
+	err = operation(image.WithPauseNote(ctx, func(note string) { link.Send("stderr", note+"\n") }), a, args[1:])
 	status := exitStatus(ctx, err)
 	if err != nil {
 		a.printError(a.err, status, err)

@@ -45,6 +45,7 @@ type network struct {
 	patience time.Duration
 	// onWorker says that this process's logins are not those of the user who reads its errors.
 	onWorker bool
+	announce func(note string) // tells a waiting user of a pause; may be nil
 }
 
 // registry makes the requests for one repository. After connect it is safe for concurrent use.
@@ -223,6 +224,9 @@ func (r *registry) choosePause(past *retries, err error) (time.Duration, error) 
 	if past.waited > r.patience {
 		return 0, &unreachableError{fmt.Errorf("%w; it asks for a pause of %v, and Volley waits at most %v in all", r.explain(err), pause.Round(time.Second), r.patience)}
 	}
+	if r.announce != nil {
+		r.announce(fmt.Sprintf("%s asks for a pause: trying again in %v, for up to %v", loginHost(r.repo), pause.Round(time.Second), r.patience))
+	}
 	return pause, nil
 }
 
@@ -273,7 +277,15 @@ func mayPass(err error) bool {
 	return !untrusted && !errors.Is(err, errRefusedAddress) && !errors.Is(err, errNoRegistry) && !errors.Is(err, errTooLarge)
 }
 
+// explain adds the registry's own words, such as a licence to accept. Those for 401 and 404 only repeat the status.
 func (r *registry) explain(err error) error {
+	if e, ok := errors.AsType[*transport.Error](err); ok && len(e.Errors) > 0 && e.StatusCode != http.StatusUnauthorized && e.StatusCode != http.StatusNotFound {
+		return fmt.Errorf("%w; it says %q", r.explainCause(err), text.Clip(e.Errors[0].Message, 200))
+	}
+	return r.explainCause(err)
+}
+
+func (r *registry) explainCause(err error) error {
 	host := loginHost(r.repo)
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE, or put it in ~/.config/containers/certs.d/%[1]s/ca.crt", host, e.Err)
@@ -288,10 +300,6 @@ func (r *registry) explain(err error) error {
 	case status == http.StatusTooManyRequests:
 		return fmt.Errorf("the rate limit of %s is reached (HTTP 429): wait, or copy the image to another registry", host)
 	case status != 0:
-		e, _ := errors.AsType[*transport.Error](err)
-		if len(e.Errors) > 0 {
-			return fmt.Errorf("%s answers with HTTP %d: %q", host, status, text.Clip(e.Errors[0].Message, 200))
-		}
 		return fmt.Errorf("%s answers with HTTP %d %s", host, status, http.StatusText(status))
 	case lacksTLS(err) && !r.guard.loopback && !r.guard.listed:
 		return fmt.Errorf("%s has no TLS: to use plain HTTP, set %s=%[1]s for the client and the workers", host, PlainHTTPVariable)

@@ -4,6 +4,7 @@ package image
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/pem"
@@ -122,6 +123,9 @@ func TestResolveFails(t *testing.T) {
 		{name: "app:1", fault: imagetest.Status(http.StatusBadGateway).Times(2), want: "<nil>", gets: 3},
 		{name: "app:1", fault: imagetest.Status(http.StatusBadGateway), want: "answers with HTTP 502 Bad Gateway", gets: 3},
 		{name: "app:1", fault: imagetest.Status(http.StatusTooManyRequests), want: "is reached (HTTP 429): wait, or run `docker login 127.", gets: 3},
+		{name: "app:1", fault: func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			http.Error(w, `{"errors":[{"code":"DENIED","message":"Accept the licence"}]}`, http.StatusForbidden)
+		}, want: `it says "Accept the licence"`, gets: 1},
 		{name: "app:1", platform: "windows/amd64", want: `it is not for Linux, but for "windows/amd64"`, gets: 1},
 		{name: "app:1", fault: answer(`{"schemaVersion":1}`), want: "schema 1", gets: 1},
 		{name: "app:1", fault: answer(`<html>`), want: "its manifest is malformed", gets: 1},
@@ -488,4 +492,15 @@ func TestArtifactsInIndex(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPauseIsAnnounced(t *testing.T) {
+	withoutLogins(t)
+	r := imagetest.NewRegistry(t)
+	name := r.Push("app:1", simpleImage(""))
+	r.SetFault(imagetest.Status(http.StatusTooManyRequests))
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	_, err := Resolve(WithPauseNote(ctx, func(note string) { cancel(errors.New(note)) }), name)
+	wantError(t, err, r.Host+" asks for a pause: trying again in")
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -17,6 +18,14 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+type announceKey struct{}
+
+// WithPauseNote returns a context in which Resolve calls announce before the first pause that any registry asks for.
+func WithPauseNote(ctx context.Context, announce func(note string)) context.Context {
+	var once sync.Once
+	return context.WithValue(ctx, announceKey{}, func(note string) { once.Do(func() { announce(note) }) })
+}
 
 // Resolve describes an image in a registry, for all Linux platforms that it has.
 // It uses this user's logins.
@@ -27,7 +36,8 @@ func Resolve(ctx context.Context, image string) (*volleyv1.Image, error) {
 	}
 	// A user waits for this.
 	pauses := []time.Duration{200 * time.Millisecond, time.Second}
-	return resolve(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, patience: time.Minute}, c, image)
+	announce, _ := ctx.Value(announceKey{}).(func(string))
+	return resolve(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, patience: time.Minute, announce: announce}, c, image)
 }
 
 // descriptionCache has what was last found out about a name.
