@@ -49,7 +49,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var held gpuHolders
 	var starting []leasedTask
 	var limits []*volleyv1.LimitUse
-	var asked []string // limits from which running tasks may request permits
+	var asked []string    // limits from which running tasks may request permits
+	var refusing []string // limits whose refusals may have caused the job's failures
 	var id string
 	var places []waitingNode
 	var hasUnstarted bool
@@ -78,6 +79,9 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
 				out.Remarks = j.Remarks()
+				if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
+					refusing = limitNames(st)
+				}
 			}
 			if request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob {
 				redactExplanation(out, j, task)
@@ -93,9 +97,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			}
 			asked = nil
 			if j.Counts().GetRunning() > 0 {
-				for _, l := range st.Limits().All() {
-					asked = append(asked, l.Limit.GetName())
-				}
+				asked = limitNames(st)
 			}
 		})
 	}
@@ -112,6 +114,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			return nil, err
 		}
 	}
+	out.Remarks = append(e.refusalRemarks(ctx, question.Job, refusing), out.Remarks...)
 	e.estimateStart(ctx, out.Turn, question)
 	e.explainIdleGPUs(out, held)
 	e.explainStoreWait(out, starting)
@@ -529,6 +532,27 @@ func quoteRecentRefusal(l *volleyv1.LimitInfo, now time.Time) string {
 		return ""
 	}
 	return fmt.Sprintf("; the server said %q", reason)
+}
+
+// refusalRemarks quotes the last refusal of each limit, if it was the job's: programs often print only the status.
+// The remarks are about the whole job, so they have no count.
+func (e *explainer) refusalRemarks(ctx context.Context, job uint64, limits []string) (remarks []*volleyv1.FailureGroup) {
+	if e.permits == nil {
+		return nil
+	}
+	for _, name := range limits {
+		if last := readLimitInfo(ctx, e.engine, e.permits, name).GetLastRefusal(); last.GetJob() == job && last.GetReason() != "" {
+			remarks = append(remarks, &volleyv1.FailureGroup{Reason: fmt.Sprintf("a request under limit %s was refused with %q", name, last.GetReason())})
+		}
+	}
+	return remarks
+}
+
+func limitNames(st *state.State) (names []string) {
+	for _, l := range st.Limits().All() {
+		names = append(names, l.Limit.GetName())
+	}
+	return names
 }
 
 // tightestRate returns the index of the most used rate, or -1 if there is none.

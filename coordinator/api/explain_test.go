@@ -136,3 +136,24 @@ func TestExplainLimits(t *testing.T) {
 		i.PaceMilli, i.Refusals, i.Clients = 490, 3, []*volleyv1.LimitClient{{JobId: "1", Granted: 9}}
 	})}, none, "is running; limit hub runs at 49% of its rates, because the server has refused 3 requests / it speeds up")
 }
+
+func TestFailedJobQuotesItsOwnRefusal(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	if _, err := volleyv1.NewLimitServiceClient(c.Conn).PutLimit(c.Ctx, &volleyv1.PutLimitRequest{Limit: &volleyv1.Limit{Name: "hub", Concurrency: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	c.api.jobs.explainer.permits = knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}}}
+	c.Worker(workertest.Options{NodeID: "n", Run: func(workertest.Task) workertest.Result {
+		return workertest.Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, Exit: 1}
+	}})
+	for _, name := range []string{"refused", "other"} {
+		c.submit(array(name, 2))
+		c.ended(name)
+		r, err := c.ExplainJob(c.Ctx, &volleyv1.ExplainJobRequest{JobId: name})
+		isQuoted := len(r.GetRemarks()) == 1 && strings.Contains(r.GetRemarks()[0].GetReason(), `hub was refused with "no credit"`)
+		if err != nil || isQuoted != (name == "refused") {
+			t.Errorf("%s: %v, %v", name, r.GetRemarks(), err)
+		}
+	}
+}

@@ -323,6 +323,15 @@ func TestNoun(t *testing.T) {
 	}
 }
 
+func TestRemarkOnTheWholeJobHasNoCount(t *testing.T) {
+	t.Parallel()
+	var b strings.Builder
+	r := Report{Job: &volleyv1.Job{Id: "7"}, Remarks: []*volleyv1.FailureGroup{{Reason: "refused"}, {Count: 2, Reason: "slow"}}}
+	if err := Remarks(&b, r); err != nil || b.String() != "  warning: refused\n  warning: 2 tasks: slow\n" {
+		t.Errorf("got %q, %v", &b, err)
+	}
+}
+
 // A reason ends with what to do about it, and `why` has what the summary leaves out.
 func TestNothingIsCutOff(t *testing.T) {
 	t.Parallel()

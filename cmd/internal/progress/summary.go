@@ -280,7 +280,11 @@ func Remarks(w io.Writer, r Report) error {
 			fmt.Fprintf(&b, "  and %s: volley why %s\n", render.Plural(len(remarks)-most, "more warning"), r.Job.Id)
 			break
 		}
-		fmt.Fprintf(&b, "  %s %s: %s", r.Style.Yellow("warning:"), render.Plural(g.Count, "task"), render.Clean(g.Reason))
+		text := render.Clean(g.Reason)
+		if g.Count > 0 { // otherwise it is about the whole job
+			text = render.Plural(g.Count, "task") + ": " + text
+		}
+		fmt.Fprintf(&b, "  %s %s", r.Style.Yellow("warning:"), text)
 		if len(g.Examples) > 0 {
 			fmt.Fprintf(&b, " (volley show %s)", client.ChildRef(r.Job, g.Examples[0]))
 		}
