@@ -496,7 +496,7 @@ func TestQueueSnapshotAndWaitingReasons(t *testing.T) {
 	if got := h.describe(urgent).outcome(); !strings.HasPrefix(got, "RUNNABLE: job 3 waits for room: each task needs 4 CPUs") {
 		t.Errorf("a job that waits for room is %q", got)
 	}
-	if got := h.describe(huge).outcome(); !strings.HasPrefix(got, "RUNNABLE: MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT - ") || !strings.Contains(got, "5 CPUs") {
+	if got := h.describe(huge).outcome(); !strings.HasPrefix(got, "RUNNABLE: MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT - ") || !strings.Contains(got, "5 CPUs") || !strings.Contains(got, "; ask for less") {
 		t.Errorf("a job that is too large is %q", got)
 	}
 

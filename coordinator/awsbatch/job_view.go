@@ -199,6 +199,9 @@ func (v jobView) statusReason() string {
 		if blocked := awsid.BlockReason(e.GetBlockCause()); blocked != "" {
 			v.job.waitReason = blocked + " - " + e.GetReason()
 		}
+		if e.GetTier() == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED && e.GetRemedy() != "" { // waiting will not help
+			v.job.waitReason += "; " + e.GetRemedy()
+		}
 	}
 	return v.job.waitReason
 }
