@@ -15,8 +15,8 @@ import (
 )
 
 // slotUserRemark explains a denied access in a mount. It fits into the 255 bytes of an AWS Batch reason.
-const slotUserRemark = "permission denied: on this node each slot has its own user id, also for root in an image, so a task cannot write " +
-	"where another has made the folder; run `umask 0` first in the job, or start the worker with `--task-user ACCOUNT`"
+const slotUserRemark = "permission denied: on this node each slot has its own user id, also for root in an image, so a folder must be open " +
+	"to all: use `chmod a+rwx` on the node and `umask 0` first in the job, or start the worker with `--task-user ACCOUNT`"
 
 // isDeniedInMount reports whether the end of a task's stderr complains of permissions and names a writable mount.
 func isDeniedInMount(stderr []byte, mounts []*volleyv1.Mount) bool {

@@ -66,3 +66,11 @@ func TestIsDeniedInMount(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceOnADeniedMountCoversExistingFolders(t *testing.T) {
+	t.Parallel()
+	const maxAwsReasonBytes = 255
+	if len(slotUserRemark) > maxAwsReasonBytes || !strings.Contains(slotUserRemark, "chmod") {
+		t.Errorf("%d bytes: %s", len(slotUserRemark), slotUserRemark)
+	}
+}
