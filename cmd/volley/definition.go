@@ -158,10 +158,22 @@ func definitionListing(now time.Time) render.Listing[*volleyv1.Definition] {
 			{Name: "PARAMETERS", Sparse: true, Cell: func(d row) string {
 				return strings.Join(append(requiredParameters(d), assignments(d.GetParameters())...), " ")
 			}},
+			{Name: "NOTE", Sparse: true, Cell: definitionNote},
 			{Name: "TAGS", Wide: true, Sparse: true, Cell: func(d row) string { return strings.Join(assignments(d.GetTags()), " ") }},
 			{Name: "COMMAND", Wide: true, Cell: func(d row) string { return commandLine(d.GetSpec()) }},
 		},
 	}
+}
+
+// definitionNote sums up what `definition show` warns of. AWS clients print nothing of it at a registration.
+func definitionNote(d *volleyv1.Definition) string {
+	if d.GetSpec().GetAws().GetStartError() != "" {
+		return "cannot start"
+	}
+	if n := len(awsbatch.DefinitionWarnings(d)); n > 0 {
+		return render.Plural(n, "warning")
+	}
+	return ""
 }
 
 func definitionStatus(d *volleyv1.Definition) string {
@@ -240,6 +252,7 @@ func definitionFacts(d *volleyv1.Definition, style render.Style) *facts {
 	}
 	f.add("from your shell", "%s", render.Clean(strings.Join(variables, ", ")))
 	addContainerFacts(f, spec.GetContainer())
+	f.add("platform", "%s", render.Clean(spec.GetAws().GetPlatform()))
 	switch space := spec.GetSpace(); {
 	case space.GetMap() != nil:
 		f.add("map", "%s of %s", render.Plural(space.GetMap().GetData().GetRecords(), "record"), render.Clean(space.GetMap().GetOver()))

@@ -62,7 +62,7 @@ var (
 // presentAwsSettings fills in the defaults, and leaves only the names of the secrets. stored may be nil.
 func presentAwsSettings(stored *volleyv1.AwsSettings) *volleyv1.AwsSettings {
 	s := &volleyv1.AwsSettings{
-		Account: cmp.Or(stored.GetAccount(), awsid.MadeUpAccount), HostImage: cmp.Or(stored.GetHostImage(), "host"),
+		Account: cmp.Or(stored.GetAccount(), awsid.MadeUpAccount), HostImage: cmp.Or(stored.GetHostImage(), awsid.DefaultHostImage),
 		MaxArraySize: cmp.Or(stored.GetMaxArraySize(), 10_000), MaxIdsPerCall: cmp.Or(stored.GetMaxIdsPerCall(), 100),
 		MaxAttempts: cmp.Or(stored.GetMaxAttempts(), 10), MaxDependencies: cmp.Or(stored.GetMaxDependencies(), 20),
 		TaskEnv: stored.GetTaskEnv(), LaunchPool: stored.GetLaunchPool(),

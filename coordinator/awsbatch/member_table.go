@@ -143,9 +143,9 @@ func JobWarnings(spec *volleyv1.JobSpec) []string {
 	return findWarnings(spec.GetAws().GetJson(), situation{onHost: spec.GetContainer() == nil && spec.GetAws().GetStartError() == ""})
 }
 
-// DefinitionWarnings is JobWarnings for all jobs of a definition, whatever the cluster's settings are.
+// DefinitionWarnings is JobWarnings for all jobs of a definition, with the default settings of a cluster.
 func DefinitionWarnings(d *volleyv1.Definition) []string {
-	return findWarnings(d.GetAwsJson(), situation{})
+	return findWarnings(d.GetAwsJson(), situation{onHost: d.GetSpec().GetContainer().GetImage().GetName() == awsid.DefaultHostImage})
 }
 
 func environmentWarnings(pool *volleyv1.Pool) []string {

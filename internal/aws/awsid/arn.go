@@ -65,3 +65,6 @@ func Name(kind Kind, nameOrARN string) string {
 
 // MadeUpAccount is the account of a cluster that was told none.
 const MadeUpAccount = "123456789012"
+
+// DefaultHostImage is the image that means a process of the node, unless the cluster's settings name another.
+const DefaultHostImage = "host"
