@@ -32,7 +32,13 @@ func ClassesInOrder(c *state.Contender) []*state.Class {
 
 // compareClasses orders the classes of one owner.
 func compareClasses(a, b *state.Class) int {
-	return cmp.Or(cmp.Compare(b.Tier(), a.Tier()), cmp.Compare(b.Key.Priority, a.Key.Priority), cmp.Compare(a.Jobs()[0], b.Jobs()[0]))
+	if a.Contender() != b.Contender() && a.Tier() != b.Tier() {
+		return cmp.Compare(b.Tier(), a.Tier())
+	}
+	if a.Key.Priority != b.Key.Priority {
+		return cmp.Compare(b.Key.Priority, a.Key.Priority)
+	}
+	return cmp.Compare(a.Jobs()[0], b.Jobs()[0])
 }
 
 // EqualParts returns, for each owner and group that holds or waits for the kind, the part that its weight

@@ -30,20 +30,20 @@ func (pf *prefetcher) kindOfLease(l *state.Lease) slotKind {
 	return pf.kindOf(key, pf.s.Queue(key.Queue).GetTier(), l.Pool())
 }
 
-// findFollowers returns the classes whose jobs may have the holder's slot, in order, and counts their jobs.
+// findFollowers returns the classes whose jobs may have the holder's slot, and counts their jobs.
 func (pf *prefetcher) findFollowers(holder *state.Lease, w *state.Worker) (classes []*state.Class, jobs int) {
 	s, kind := pf.s, pf.kindOfLease(holder)
 	for _, own := range holder.Account().Contenders() {
 		for _, c := range own.Classes() {
-			if pf.kindOf(c.Key, c.Tier(), kind.pool) != kind || w.HasDevices() && pf.deviceRules.keepsOffDevices(s, c.Key, c.Place) {
+			if c.Key.Shape != kind.key.Shape || pf.kindOf(c.Key, c.Tier(), kind.pool) != kind {
 				continue
 			}
-			if c.Place.Matches(w) && s.Pools().AdmitsLease(s.Job(c.Jobs()[0]), holder) {
+			keptOff := w.HasDevices() && pf.deviceRules.keepsOffDevices(s, c.Key, c.Place)
+			if !keptOff && c.Place.Matches(w) && s.Pools().AdmitsLease(s.Job(c.Jobs()[0]), holder) {
 				classes, jobs = append(classes, c), jobs+len(c.Jobs())
 			}
 		}
 	}
-	slices.SortFunc(classes, compareClasses)
 	return classes, jobs
 }
 
@@ -62,8 +62,12 @@ func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64
 
 // lastJobOfBacklog is lastJobInTurn for the rest of a backlog whose first job was in turn. It may pass short jobs, which
 // get the slot and a backlog of their own when it has run out. So sizes and owners take turns by backlogs, not by jobs.
-func (pf *prefetcher) lastJobOfBacklog(holder *state.Lease, w *state.Worker) uint64 {
-	isShort := func(c *state.Class) bool { return len(c.Jobs()) == 0 || pf.depthFor(pf.s.Job(c.Jobs()[0])) > 0 }
+//
+// Without checkOwn the owner's other jobs count as short: they were so at the grant, and may be in hundreds of classes.
+func (pf *prefetcher) lastJobOfBacklog(holder *state.Lease, w *state.Worker, checkOwn bool) uint64 {
+	isShort := func(c *state.Class) bool {
+		return !checkOwn && c.Contender().Account() == holder.Account() || len(c.Jobs()) == 0 || pf.depthFor(pf.s.Job(c.Jobs()[0])) > 0
+	}
 	return pf.lastJobBeforeClaims(holder, w, oddSlotBacklogs*pf.target, isShort)
 }
 

@@ -103,7 +103,7 @@ func (pf *prefetcher) takeBackFrom(w *state.Worker, full bool) {
 			continue
 		}
 		if own := pf.kindOfLease(holder); own != kind {
-			kind, lastJob = own, pf.lastJobOfBacklog(holder, w)
+			kind, lastJob = own, pf.lastJobOfBacklog(holder, w, full)
 		}
 		isMisplaced := func(l *state.Lease) bool {
 			return pf.kindOfLease(l) != kind || !pf.s.Pools().AdmitsLease(pf.s.Job(l.Job), l)
@@ -154,15 +154,16 @@ func (pf *prefetcher) hasIdleSlotFor(j *state.Job) (found bool) {
 	return found
 }
 
-// topUp fills the queues of a worker's slots, kind by kind.
+// topUp fills the queues of a worker's slots that have less than half a backlog, kind by kind.
 func (pf *prefetcher) topUp(w *state.Worker) {
 	var holders []*state.Lease
 	for l := range pf.s.UnqueuedLeases(w) {
-		if l.ID > pf.overdue && pf.depthFor(pf.s.Job(l.Job)) > 0 {
+		if l.ID > pf.overdue && pf.s.Job(l.Job).MayShareSlot() {
 			holders = append(holders, l)
 		}
 	}
 	most := min(maxQueuedPerSlot, maxQueuedPerWorker/max(len(holders), 1))
+	holders = slices.DeleteFunc(holders, func(l *state.Lease) bool { return 2*countQueuedBehind(l) >= min(pf.depthFor(pf.s.Job(l.Job)), most) })
 	for len(holders) > 0 {
 		kind := pf.kindOfLease(holders[0])
 		var ofKind []*state.Lease
@@ -185,16 +186,20 @@ func (pf *prefetcher) queueJobs(w *state.Worker, holders []*state.Lease, most in
 	if len(classes) == 0 {
 		return
 	}
-	if classes[0].Jobs()[0] > pf.lastJobInTurn(first, w) { // then only a slot that was just won gets a backlog
+	if slices.MinFunc(classes, compareClasses).Jobs()[0] > pf.lastJobInTurn(first, w) { // then only a slot that was just won gets a backlog
 		holders = slices.DeleteFunc(holders, func(l *state.Lease) bool { return l.SlotQueue() != nil })
 	}
-	lastJob := pf.lastJobOfBacklog(first, w)
+	if len(holders) == 0 {
+		return
+	}
+	slices.SortFunc(classes, compareClasses)
+	lastJob := pf.lastJobOfBacklog(first, w, true)
 	// No more than the worker's share among those that the owner can expect, so that the others get work too.
 	workers := max(int(classes[0].Contender().PartOf(uint64(s.ReadyWorkers()))), 1)
 	left := min((waiting+workers-1)/workers, maxQueuedPerPlan-pf.granted)
 	for level := range most {
 		for _, holder := range holders {
-			if q := holder.SlotQueue(); q != nil && len(q.Queued()) > level {
+			if countQueuedBehind(holder) > level {
 				continue
 			}
 			if left == 0 {
@@ -212,6 +217,13 @@ func (pf *prefetcher) queueJobs(w *state.Worker, holders []*state.Lease, most in
 			}
 		}
 	}
+}
+
+func countQueuedBehind(holder *state.Lease) int {
+	if q := holder.SlotQueue(); q != nil {
+		return len(q.Queued())
+	}
+	return 0
 }
 
 func (pf *prefetcher) queueBehind(holder *state.Lease, j *state.Job, w *state.Worker) {

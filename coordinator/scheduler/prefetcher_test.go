@@ -274,7 +274,7 @@ func TestQueuedJobsKeepToAQuota(t *testing.T) {
 	}
 	setQuota(2)
 	c.connect("b", 8, 1)
-	c.run("a", 4, time.Millisecond)
+	c.run("a", 10, time.Millisecond)
 	c.plan(true)
 	if c.handBack() > 0 || len(c.leases("a", true)) < 2*minShortJobs || len(c.leases("b", false)) > 0 {
 		t.Errorf("at its quota, the user should have full queues and no more slots: %q", c.log)

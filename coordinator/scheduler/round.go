@@ -55,15 +55,20 @@ type round struct {
 // planOneOwner gives the turns of a round in which all classes are of one owner.
 func (r *round) planOneOwner() {
 	classes := slices.Clone(r.s.Classes())
-	slices.SortStableFunc(classes, compareClasses)
+	slices.SortFunc(classes, compareClasses)
 	r.releaseKeptWorkers(func(k keptWorker) bool { // its class was cancelled, or is at its concurrency
 		return !slices.ContainsFunc(classes, func(c *state.Class) bool { return c.Key == k.key })
 	})
 	if l := r.reserved.multiNode; l != nil && !slices.ContainsFunc(classes, func(c *state.Class) bool { return c.Key == l.key }) {
 		r.dropReservation()
 	}
+	hasMultiNode := slices.ContainsFunc(classes, func(c *state.Class) bool { return c.Key.MultiNode != "" })
 	for len(classes) > 0 && !r.mustStop() {
-		if c := classes[0]; r.planClass(c, classes[1:]) && len(c.Jobs()) > 0 {
+		c, others := classes[0], classes[1:]
+		if !hasMultiNode {
+			others = nil // else each class would search all that follow
+		}
+		if r.planClass(c, others) && len(c.Jobs()) > 0 {
 			requeueFirst(classes)
 		} else {
 			classes = classes[1:]
