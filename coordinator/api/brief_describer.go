@@ -82,7 +82,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 				d.Child = j.DescribeTask(id.index)
 			}
 			if attempts := d.GetChild().GetAttempts(); id.rank && len(attempts) > 0 && d.GetChild().GetState() == volleyv1.JobState_JOB_STATE_RUNNING {
-				attempts[len(attempts)-1].Address = bd.workers.NodeAddress(j.ID, uint32(id.index/j.MultiNode().RanksPerNode()))
+				attempts[len(attempts)-1].Address = bd.findNodeAddress(j.ID, uint32(id.index/j.MultiNode().RanksPerNode()))
 			}
 			if req.GetWithExplanations() && !job.waits && isWaiting(d, job.key.state) {
 				job.waits, waiting = true, append(waiting, job.key)
@@ -125,4 +125,13 @@ func briefSpec(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	})
 	out.Space, out.Inputs = nil, nil
 	return out
+}
+
+// findNodeAddress returns the host of a running node of a multi-node job, or "". The method is optional, since
+// other programs may implement Workers as it was released.
+func (bd *briefDescriber) findNodeAddress(job uint64, node uint32) string {
+	if workers, ok := bd.workers.(interface{ NodeAddress(uint64, uint32) string }); ok {
+		return workers.NodeAddress(job, node)
+	}
+	return ""
 }

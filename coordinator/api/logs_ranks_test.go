@@ -25,7 +25,6 @@ type writers func(req *volleyv1.LogRequest, send func([]byte) error) error
 
 func (writers) LastHeard(uint32) (bool, time.Time) { return true, time.Time{} }
 
-func (writers) NodeAddress(uint64, uint32) string  { return "" }
 func (writers) NotReady(uint64) []uint32           { return nil }
 func (writers) Disk(uint32) *volleyv1.DiskShortage { return nil }
 func (writers) OutputStores(uint32) []uint32       { return nil }

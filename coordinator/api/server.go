@@ -57,7 +57,6 @@ type Workers interface {
 	Preempt(worker uint32, in time.Duration) bool
 	// NotReady returns the workers that a multi-node job is waiting for to start.
 	NotReady(job uint64) []uint32
-	NodeAddress(job uint64, node uint32) string
 	ReadLog(ctx context.Context, worker uint32, req *volleyv1.LogRequest, send func([]byte) error) error
 	// OutputStores returns the workers that can read the logs that other workers
 	// uploaded to an object store.
