@@ -85,13 +85,14 @@ func (c *Contender) currentRank() rank {
 	return rank{c.account.key(kind, c.account.held[kind]), oldest}
 }
 
-// Demand is what classes of different owners and priorities have in common: if there is no room for one of
+// Demand is what classes of different owners, priorities and queues have in common: if there is no room for one of
 // them, there is none for the others.
 type Demand struct {
-	// Key has no owner and no priority.
+	// Key has no owner and no priority. Its queue, and that of Place, stands for all with the same tier and pools.
 	Key   ClassKey
 	Place *Place
 
+	id demandID
 	// classes counts those that have it. at is its position in Line.demands.
 	classes, at int
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // lineTable keeps the classes with work in the fair order of their owners. It is derived, and not part of
@@ -13,7 +14,7 @@ import (
 type lineTable struct {
 	// sorted has the lines that are not empty: by tier, descending, then by kind.
 	sorted  []*Line
-	demands map[ClassKey]*Demand
+	demands map[demandID]*Demand
 	// resorts counts the times that a whole line was sorted anew.
 	resorts uint64
 
@@ -28,13 +29,25 @@ func (t *lineTable) add(c *Class) {
 	c.contender = contenderIn(line, owner)
 	c.contender.classes = append(c.contender.classes, c)
 
-	key := c.Key
-	key.Owner, key.Priority = Owner{}, 0
-	if c.demand = t.demands[key]; c.demand == nil {
-		c.demand = &Demand{Key: key, Place: c.Place, at: len(line.demands)}
-		t.demands[key], line.demands = c.demand, append(line.demands, c.demand)
+	id := t.demandIDOf(c)
+	if c.demand = t.demands[id]; c.demand == nil {
+		c.demand = &Demand{Key: id.key, Place: c.Place, id: id, at: len(line.demands)}
+		c.demand.Key.Queue = c.Key.Queue
+		t.demands[id], line.demands = c.demand, append(line.demands, c.demand)
 	}
 	c.demand.classes++
+}
+
+// demandID is the same for the classes of one Demand. Of their queues only the tier and the pools count.
+type demandID struct {
+	key   ClassKey
+	tier  int32
+	pools string
+}
+
+func (t *lineTable) demandIDOf(c *Class) demandID {
+	queue := t.queues[c.Key.Queue]
+	return demandID{ClassKey{Shape: c.Key.Shape, Place: c.Key.Place, MultiNode: c.Key.MultiNode}, queue.GetTier(), strings.Join(queue.GetPools(), " ")}
 }
 
 // remove takes a class out of line.
@@ -47,16 +60,16 @@ func (t *lineTable) remove(c *Class) {
 		last := len(line.demands) - 1
 		line.demands[c.demand.at], line.demands[last].at = line.demands[last], c.demand.at
 		line.demands = slices.Delete(line.demands, last, last+1)
-		delete(t.demands, c.demand.Key)
+		delete(t.demands, c.demand.id)
 	}
 }
 
 // oldestJobChanged notes that another job is the first of the class.
 func (t *lineTable) oldestJobChanged(c *Class) { t.accounts.markChanged(c.contender.account) }
 
-// queueChanged moves the classes whose queue has another tier now.
-func (t *lineTable) queueChanged(classes []*Class) {
-	moved := slices.DeleteFunc(slices.Clone(classes), func(c *Class) bool { return c.Tier() == t.queues[c.Key.Queue].GetTier() })
+// queueChanged files anew the classes of a queue whose settings have changed, and those whose demand goes by that queue.
+func (t *lineTable) queueChanged(name string, classes []*Class) {
+	moved := slices.DeleteFunc(slices.Clone(classes), func(c *Class) bool { return c.Key.Queue != name && c.demand.Key.Queue != name })
 	for _, c := range moved {
 		t.remove(c)
 	}
@@ -145,7 +158,7 @@ func (t *lineTable) check(classes []*Class) error {
 			for _, c := range g.Contenders() {
 				for _, class := range c.classes {
 					key := &class.Key
-					if class.contender != c || key.Owner != c.account.owner || key.Shape.UseKind() != line.Kind || t.queues[key.Queue].GetTier() != line.Tier {
+					if class.contender != c || key.Owner != c.account.owner || key.Shape.UseKind() != line.Kind || class.demand.id != t.demandIDOf(class) || class.demand.id.tier != line.Tier {
 						return fmt.Errorf("class %+v is with %+v in the line of tier %d", *key, c.account.owner, line.Tier)
 					}
 					inLine[class] = true
@@ -157,7 +170,7 @@ func (t *lineTable) check(classes []*Class) error {
 			return fmt.Errorf("line of tier %d: its groups are out of order", line.Tier)
 		}
 		for at, d := range line.demands {
-			if d.at != at || d.classes != demanded[d] || t.demands[d.Key] != d || len(demanded) != len(line.demands) {
+			if d.at != at || d.classes != demanded[d] || t.demands[d.id] != d || len(demanded) != len(line.demands) {
 				return fmt.Errorf("line of tier %d: demand %+v is counted wrongly", line.Tier, d.Key)
 			}
 		}

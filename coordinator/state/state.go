@@ -101,7 +101,7 @@ func New() *State {
 	s.pools = newPoolTable(s.queues, &s.workers)
 	s.workers.pools, s.quotas.pools = &s.pools, &s.pools
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
-	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
+	s.lines = lineTable{demands: map[demandID]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
 		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{}, slotQueues: slotQueueTable{},
 		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, granted: &s.lifecycle.granted,
@@ -589,7 +589,7 @@ func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 	if changed {
 		s.pools.queueChanged(op.GetQueue().GetName())
 		s.workers.queuesChanged()
-		s.lines.queueChanged(s.Classes())
+		s.lines.queueChanged(op.GetQueue().GetName(), s.Classes())
 	}
 	return Result{Existed: !changed}, nil
 }
@@ -600,7 +600,7 @@ func (s *State) deleteQueue(op *journalv1.QueueDelete) (Result, error) {
 	}
 	s.pools.queueChanged(op.GetName())
 	s.workers.queuesChanged()
-	s.lines.queueChanged(s.Classes())
+	s.lines.queueChanged(op.GetName(), s.Classes())
 	return Result{}, nil
 }
 
