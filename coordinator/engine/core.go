@@ -181,6 +181,8 @@ type Core struct {
 	boot func() time.Duration
 	// By the Boot clock.
 	lastFull, lastTick, purgeAt time.Duration
+	// changedSincePlan: an entry was applied since the last plan began.
+	changedSincePlan bool
 	// confirmedAt is when the last durable batch was proposed: a majority has followed this node since.
 	confirmedAt time.Duration
 }
@@ -396,6 +398,7 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry, size int) (state.Result,
 	if err != nil || r.Existed {
 		return r, err
 	}
+	c.changedSincePlan = true
 	c.open.entries = append(c.open.entries, e)
 	c.open.bytes += size
 	c.open.format = max(c.open.format, format)
@@ -536,6 +539,34 @@ func (c *Core) Tick(now time.Time) {
 	}
 }
 
+// runScheduler plans, unless the last plan has decided nothing and no entry has come since.
+func (c *Core) runScheduler(now time.Time) (planErr error) {
+	at := c.boot()
+	full := c.lastFull == 0 || at-c.lastFull >= fullPlanInterval
+	if !full && !c.changedSincePlan && !c.sched.HasUnfinished() {
+		return nil
+	}
+	c.changedSincePlan = false
+	if full {
+		c.lastFull = at
+	}
+	if full && mayWrite(c.journal, state.FormatQueuedLeases) == nil {
+		c.sched.EnablePrefetch()
+	}
+	if full && mayWrite(c.journal, state.FormatSlotsAcrossQueues) == nil {
+		c.sched.EnablePrefetchAcrossQueues()
+	}
+	c.sched.SetTime(now.UnixMilli())
+	c.sched.SetLag(c.lag.average)
+	c.sched.Plan(c.state, full, func(e *journalv1.Entry) {
+		if _, err := c.apply(now, e, entrySize(e)); err != nil && planErr == nil {
+			planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)
+		}
+	})
+	c.multiNodeSearchesGivenUp.Store(c.sched.MultiNodeSearchesGivenUp())
+	return planErr
+}
+
 // Flush plans, and proposes the open batch if the disk is ready for it.
 func (c *Core) Flush(now time.Time) error {
 	if !c.leading {
@@ -543,29 +574,9 @@ func (c *Core) Flush(now time.Time) error {
 	}
 	if len(c.inFlight) < maxInFlight {
 		if !c.snapshots.wanted {
-			at := c.boot()
-			full := c.lastFull == 0 || at-c.lastFull >= fullPlanInterval
-			if full {
-				c.lastFull = at
+			if err := c.runScheduler(now); err != nil {
+				return err
 			}
-			if full && mayWrite(c.journal, state.FormatQueuedLeases) == nil {
-				c.sched.EnablePrefetch()
-			}
-			if full && mayWrite(c.journal, state.FormatSlotsAcrossQueues) == nil {
-				c.sched.EnablePrefetchAcrossQueues()
-			}
-			var planErr error
-			c.sched.SetTime(now.UnixMilli())
-			c.sched.SetLag(c.lag.average)
-			c.sched.Plan(c.state, full, func(e *journalv1.Entry) {
-				if _, err := c.apply(now, e, entrySize(e)); err != nil && planErr == nil {
-					planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)
-				}
-			})
-			if planErr != nil {
-				return planErr
-			}
-			c.multiNodeSearchesGivenUp.Store(c.sched.MultiNodeSearchesGivenUp())
 		}
 		if err := c.propose(); err != nil {
 			return err

@@ -538,12 +538,15 @@ func (d *drainer) renewForecast(e *drain) {
 
 // backfillOne starts one task that takes at most so many milliseconds, of the first owner in line who has any.
 func (d *drainer) backfillOne(line *state.Line, w *state.Worker, withinMS int64) bool {
-	s := d.r.s
+	s, room := d.r.s, w.Room()
 	for owner := range firstOwners(line, maxBackfillOwners) {
 		for _, c := range owner.Classes() {
+			if c.Key.MultiNode != "" || fits(room, c.Key.Shape) == 0 {
+				continue
+			}
 			// A guess from other jobs is good enough only for one short task of an owner who has nothing running.
 			j := s.Job(c.Jobs()[0])
-			if c.Key.MultiNode != "" || fits(w.Room(), c.Key.Shape) == 0 || j.MeanDuration() == 0 && holdsAny(owner) {
+			if j.MeanDuration() == 0 && holdsAny(owner) {
 				continue
 			}
 			// By the mean, every other task would overrun, and leave a new gap for more that do.

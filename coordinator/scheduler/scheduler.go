@@ -166,6 +166,9 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	}
 }
 
+// HasUnfinished reports whether the last Plan has left workers for the next one.
+func (p *Scheduler) HasUnfinished() bool { return len(p.unfinished) > 0 }
+
 // SetTime tells the time in Unix milliseconds, for the plans that follow. The state knows only that of its
 // last entry, and tasks grow old without any.
 func (p *Scheduler) SetTime(ms int64) { p.preemptor.clock = ms }
