@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -117,26 +118,70 @@ func killAll(uid, nobody uint32) error {
 	if uid == 0 || nobody == 0 || uid == nobody {
 		return fmt.Errorf("sandbox: kill processes of user %d: not a task's", uid)
 	}
-	return onThread(func() error {
-		// Raw: the package's own would change all threads.
-		if _, _, e := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(nobody), uintptr(uid), 0); e != 0 {
-			return os.NewSyscallError("setresuid", e)
+	request := killRequest{uid, nobody, make(chan error, 1)}
+	select {
+	case idleKillers <- request:
+	default:
+		go onThread(request.serveUntilIdle) //nolint:errcheck // each request gets its error
+	}
+	return <-request.done
+}
+
+type killRequest struct {
+	uid, nobody uint32
+	done        chan error
+}
+
+// idleKillers reaches the threads that have served killAll within killerLinger. A new thread for each
+// call would take a tenth of the time of short separate jobs.
+var idleKillers = make(chan killRequest)
+
+const killerLinger = 100 * time.Millisecond
+
+// serveUntilIdle serves this request and those that follow soon. In between, the thread has its own ids again.
+func (r killRequest) serveUntilIdle() error {
+	realUID, effectiveUID, _ := unix.Getresuid()
+	for {
+		err := r.killAsUser()
+		restoreErr := setThreadUIDs(uint32(realUID), uint32(effectiveUID))
+		r.done <- err
+		if restoreErr != nil {
+			return restoreErr
 		}
-		// With a capability in effect, or another id, everything would be hit.
-		data, err := capabilities()
-		if err == nil && (data[0].Effective|data[1].Effective != 0 || !hasEffectiveUID(uid)) {
-			err = errors.New("the thread could not switch to that user")
+		select {
+		case r = <-idleKillers:
+		case <-time.After(killerLinger):
+			return nil
 		}
-		if err == nil {
-			if err = unix.Kill(-1, unix.SIGKILL); errors.Is(err, unix.ESRCH) {
-				err = nil // none
-			}
+	}
+}
+
+func (r killRequest) killAsUser() error {
+	if err := setThreadUIDs(r.nobody, r.uid); err != nil {
+		return err
+	}
+	// With a capability in effect, or another id, everything would be hit.
+	data, err := capabilities()
+	if err == nil && (data[0].Effective|data[1].Effective != 0 || !hasEffectiveUID(r.uid)) {
+		err = errors.New("the thread could not switch to that user")
+	}
+	if err == nil {
+		if err = unix.Kill(-1, unix.SIGKILL); errors.Is(err, unix.ESRCH) {
+			err = nil // none
 		}
-		if err != nil {
-			return fmt.Errorf("sandbox: kill processes of user %d: %w", uid, err)
-		}
-		return nil
-	})
+	}
+	if err != nil {
+		return fmt.Errorf("sandbox: kill processes of user %d: %w", r.uid, err)
+	}
+	return nil
+}
+
+// setThreadUIDs sets the saved id to 0. It is a raw call: that of package unix would change all threads.
+func setThreadUIDs(realUID, effectiveUID uint32) error {
+	if _, _, e := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(realUID), uintptr(effectiveUID), 0); e != 0 {
+		return os.NewSyscallError("setresuid", e)
+	}
+	return nil
 }
 
 func hasEffectiveUID(uid uint32) bool {
