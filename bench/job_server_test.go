@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -24,6 +25,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/test/turntest"
 )
+
+var taskUser = flag.String("task-user", "none", "that of the worker of separate jobs; as root, auto gives them a sandbox")
 
 // jobsTurn is for how long one server has the machine.
 const jobsTurn = 500 * time.Millisecond
@@ -74,7 +77,8 @@ func startJobServer(b *testing.B, mix jobMix) *jobServer {
 	}
 	token, err := s.admin.CreateToken(b.Context(), &volleyv1.CreateTokenRequest{Role: "worker"})
 	s.check(err)
-	s.startProcess("worker", "--data", "worker", "--join", addr, "--token", token.GetSecret(), "--notices", "none", "--cpus", strconv.Itoa(runtime.NumCPU()))
+	s.startProcess("worker", "--data", "worker", "--join", addr, "--token", token.GetSecret(), "--notices", "none",
+		"--cpus", strconv.Itoa(runtime.NumCPU()), "--task-user", *taskUser)
 	s.drainWorker()
 	return s
 }
@@ -170,7 +174,11 @@ func (s *jobServer) runTurn(waiting, until uint64) {
 		s.check(err)
 	}
 	s.drained = nil
-	poll := time.NewTicker(50 * time.Millisecond)
+	interval := jobsTurn / 10
+	if waiting == 0 && s.timeFor(until-s.ended) > 2*jobsTurn {
+		interval = jobsTurn // asking for many queues costs CPU time too
+	}
+	poll := time.NewTicker(interval)
 	defer poll.Stop()
 	for time.Since(begin) < jobsTurn && s.ended < until {
 		<-poll.C
