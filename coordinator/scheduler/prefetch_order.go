@@ -57,29 +57,35 @@ func (pf *prefetcher) isReserved(w *state.Worker) bool {
 //
 // The owner may be a backlog ahead. Otherwise owners who are level would take the slot from each other after every job.
 func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64 {
-	return pf.lastJobBeforeClaims(holder, w, pf.target, func(*state.Class) bool { return false })
+	if pf.isReserved(w) || pf.isSlotClaimed(holder, w, pf.target) {
+		return 0
+	}
+	return pf.lastJobAmongOwn(holder, func(*state.Class) bool { return false })
 }
 
 // lastJobOfBacklog is lastJobInTurn for the rest of a backlog whose first job was in turn. It may pass short jobs, which
 // get the slot and a backlog of their own when it has run out. So sizes and owners take turns by backlogs, not by jobs.
 //
-// Without checkOwn the owner's other jobs count as short: they were so at the grant, and may be in hundreds of classes.
-func (pf *prefetcher) lastJobOfBacklog(holder *state.Lease, w *state.Worker, checkOwn bool) uint64 {
-	isShort := func(c *state.Class) bool {
-		return !checkOwn && c.Contender().Account() == holder.Account() || len(c.Jobs()) == 0 || pf.depthFor(pf.s.Job(c.Jobs()[0])) > 0
+// Without checkAges it may overlook older jobs of the owner: they were short at the grant, and may be in hundreds of classes.
+func (pf *prefetcher) lastJobOfBacklog(holder *state.Lease, w *state.Worker, checkAges bool) uint64 {
+	s, drainer := pf.s, &pf.reservations.drainer
+	isShort := func(c *state.Class) bool { return len(c.Jobs()) == 0 || pf.depthFor(s.Job(c.Jobs()[0])) > 0 }
+	if e := drainer.drainOn(w); e != nil && !isShort(e.class) || drainer.isSpokenFor(w) || pf.isSlotClaimed(holder, w, oddSlotBacklogs*pf.target) {
+		return 0
 	}
-	return pf.lastJobBeforeClaims(holder, w, oddSlotBacklogs*pf.target, isShort)
+	higherWaits := len(s.Classes()) > 0 && s.Classes()[0].Key.Priority > s.Job(holder.Job).Spec.GetPriority()
+	if !checkAges && !higherWaits {
+		return math.MaxUint64
+	}
+	return pf.lastJobAmongOwn(holder, func(c *state.Class) bool { return !checkAges || isShort(c) })
 }
 
-// lastJobBeforeClaims counts the owner as if it had given the slot up lead ago. The age of classes for which mayPass
-// holds does not count, nor does their drain.
-func (pf *prefetcher) lastJobBeforeClaims(holder *state.Lease, w *state.Worker, lead time.Duration, mayPass func(*state.Class) bool) uint64 {
-	s, j, drainer := pf.s, pf.s.Job(holder.Job), &pf.reservations.drainer
-	if s.Quotas().Exceeded(j, holder) || !s.Pools().AdmitsLease(j, holder) || drainer.isSpokenFor(w) {
-		return 0
-	}
-	if e := drainer.drainOn(w); e != nil && !mayPass(e.class) {
-		return 0
+// isSlotClaimed reports whether the holder's slot is beyond a limit, or another owner or tier would get it even if the
+// holder had given it up lead ago.
+func (pf *prefetcher) isSlotClaimed(holder *state.Lease, w *state.Worker, lead time.Duration) bool {
+	s, j := pf.s, pf.s.Job(holder.Job)
+	if s.Quotas().Exceeded(j, holder) || !s.Pools().AdmitsLease(j, holder) {
+		return true
 	}
 	key := j.Class()
 	tier, owner := s.Queue(key.Queue).GetTier(), holder.Account()
@@ -87,13 +93,16 @@ func (pf *prefetcher) lastJobBeforeClaims(holder *state.Lease, w *state.Worker, 
 	if holder.Queued() && holder.SlotQueue().Holder().Account() != owner {
 		standing = owner.Standing(state.CPUUse)
 	}
-	for _, line := range s.Lines() {
-		if line.Tier >= tier && pf.hasClaimIn(line, holder, standing, line.Tier > tier || line.Kind != state.CPUUse) {
-			return 0
-		}
-	}
-	lastJob := uint64(math.MaxUint64)
-	for _, own := range owner.Contenders() {
+	return slices.ContainsFunc(s.Lines(), func(line *state.Line) bool {
+		return line.Tier >= tier && pf.hasClaimIn(line, holder, standing, line.Tier > tier || line.Kind != state.CPUUse)
+	})
+}
+
+// lastJobAmongOwn is lastJobInTurn as far as the owner's other classes go. The age of those for which mayPass holds does not count.
+func (pf *prefetcher) lastJobAmongOwn(holder *state.Lease, mayPass func(*state.Class) bool) uint64 {
+	key := pf.s.Job(holder.Job).Class()
+	tier, lastJob := pf.s.Queue(key.Queue).GetTier(), uint64(math.MaxUint64)
+	for _, own := range holder.Account().Contenders() {
 		for _, c := range own.Classes() {
 			switch {
 			case c.Tier() != tier || c.Key.Priority < key.Priority:
