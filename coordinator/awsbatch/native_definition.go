@@ -27,9 +27,6 @@ func overridesOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJo
 		return nil, err
 	}
 	o := cmp.Or(r.ContainerOverrides, &containerOverrides{})
-	if o.InstanceType != "" {
-		return nil, clientError("containerOverrides.instanceType cannot be used: job definition %s is from a job file", definition.ID(d))
-	}
 	if err := overrideResources(spec, o); err != nil {
 		return nil, err
 	}
