@@ -25,7 +25,7 @@ var privateFields = map[protoreflect.Name]string{
 	"LimitUse":     "costs key spacing_ms",
 	"NodeGroup":    "command run",
 	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks",
-	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory",
+	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory shown_paths",
 	"Image":        "repository variants",
 	"Child":        "files stopped params output metric workdir saved record_name record_task",
 	"Attempt":      "reason workdir no_workdir address",
