@@ -57,8 +57,8 @@ func (r *route) rewrite(pr *httputil.ProxyRequest) {
 		u.Path, u.RawPath = strings.TrimPrefix(u.Path, prefix), strings.TrimPrefix(u.RawPath, prefix)
 	}
 	target := *r.target
-	if strings.HasPrefix(u.Path, hostRootMark) {
-		u.Path, u.RawPath = strings.TrimPrefix(u.Path, hostRootMark), strings.TrimPrefix(u.RawPath, hostRootMark)
+	if path, marked := strings.CutPrefix(u.Path, hostRootMark); marked {
+		u.Path, u.RawPath = path, strings.TrimPrefix(u.RawPath, hostRootMark)
 		target.Path, target.RawPath = "", ""
 	}
 	bare := u.Path == ""

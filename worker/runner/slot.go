@@ -116,9 +116,8 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	}
 	if spec.NamedPipes != "" {
 		in, inErr := openNamedPipe(spec.NamedPipes+".in", os.O_RDONLY)
-		defer in.Close()
 		out, outErr := openNamedPipe(spec.NamedPipes+".out", os.O_WRONLY)
-		defer out.Close()
+		defer func() { _, _ = in.Close(), out.Close() }() // either may be nil
 		if err := cmp.Or(inErr, outErr); err != nil {
 			t.pipes.close()
 			return nil, &StartError{Reason: "pipes for the program: " + err.Error(), Err: err}

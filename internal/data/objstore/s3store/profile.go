@@ -79,7 +79,7 @@ func (f sharedFiles) loadSDKConfig(ctx context.Context, options ...func(*config.
 			if err != nil {
 				return aws.Config{}, err
 			}
-			defer os.Remove(file.Name())
+			defer os.Remove(file.Name()) //nolint:revive // both are read after the loop
 			_, err = file.WriteString(normal)
 			if err = errors.Join(err, file.Close()); err != nil {
 				return aws.Config{}, err
