@@ -1124,11 +1124,11 @@ func (s *Slot) saveBeforeStop(stop func(reason string)) func(reason string) {
 }
 
 // saveBeforeTimeout has the task save shortly before its timeout. The returned function cancels that.
-func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func()) {
+func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func() bool) {
 	if s.saver == nil {
-		return func() {}
+		return func() bool { return false }
 	}
-	return s.saver.BeforeTimeout(&s.waits.Clock, startedAt)
+	return s.saver.BeforePausableTimeout(&s.waits.Clock, startedAt)
 }
 
 // runHook runs a shell line beside the task and returns nil if it exits with 0. Its output goes to the

@@ -30,7 +30,7 @@ func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
 	defer q.Waits.noteWait(r.Limits...)()
 	p, err := q.Taker.Take(ctx, r)
 	if held, ok := p.(*Reservation); ok {
-		held.onRelease = q.Waits.NoteSlots(held)
+		held.onRelease = new(q.Waits.NoteSlots(held))
 	}
 	return p, err
 }

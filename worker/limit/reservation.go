@@ -19,8 +19,8 @@ type Reservation struct {
 	end      clock.Moment
 	used     atomic.Bool
 	released atomic.Bool
-	// onRelease is called when its slot is released; nil: nothing is.
-	onRelease func()
+	// onRelease is called when its slot is released; nil: nothing is. The pointer keeps the type comparable.
+	onRelease *func()
 }
 
 // Wait blocks until the permit can be used, or ctx ends. It fails with ErrLate when
@@ -99,7 +99,7 @@ func (p *Reservation) Release() {
 		return
 	}
 	if p.onRelease != nil {
-		p.onRelease()
+		(*p.onRelease)()
 	}
 	p.client.mu.Lock()
 	defer p.client.unlockAndNotify()

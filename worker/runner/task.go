@@ -38,8 +38,8 @@ type Task struct {
 	dir    string
 	// Invariant: signals are sent only while exited is false, under mu.
 	exited      bool
-	killed      bool   // SIGKILL was sent
-	stopTimeout func() // nil: it has no timeout
+	killed      bool        // SIGKILL was sent
+	stopTimeout func() bool // nil: it has no timeout
 	escalate    *time.Timer
 	// outlastedGrace: a process of the group still ran at the end of the grace.
 	outlastedGrace bool

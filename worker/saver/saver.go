@@ -618,12 +618,17 @@ func (s *Saver) BeforeStop(stop func()) {
 	}()
 }
 
-// BeforeTimeout arranges for the trigger to fire one grace period before the timeout of a task that
+// BeforeTimeout is BeforePausableTimeout for a clock that never pauses.
+func (s *Saver) BeforeTimeout(startedAt time.Time) (cancel func() bool) {
+	return s.BeforePausableTimeout(nil, startedAt)
+}
+
+// BeforePausableTimeout arranges for the trigger to fire one grace period before the timeout of a task that
 // was started at the given time, not counting the pauses of taskClock. The returned function cancels that.
-func (s *Saver) BeforeTimeout(taskClock *clock.Pausable, startedAt time.Time) (cancel func()) {
+func (s *Saver) BeforePausableTimeout(taskClock *clock.Pausable, startedAt time.Time) (cancel func() bool) {
 	timeout := time.Duration(s.task.Spec.GetTimeoutMs()) * time.Millisecond
 	if s.trigger == nil || timeout <= 0 {
-		return func() {}
+		return func() bool { return false }
 	}
 	early := min(s.task.Grace, timeout/2)
 	return taskClock.AfterFunc(time.Until(startedAt.Add(timeout-early)), func() { s.triggerFinalSave(early) })

@@ -43,7 +43,7 @@ func (c *Pausable) SetPaused(paused bool) {
 }
 
 // AfterFunc is time.AfterFunc by this clock.
-func (c *Pausable) AfterFunc(d time.Duration, f func()) (stop func()) {
+func (c *Pausable) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	var mu sync.Mutex
 	var timer *time.Timer
 	deadline, stopped := c.Now().Add(d), false
@@ -60,10 +60,10 @@ func (c *Pausable) AfterFunc(d time.Duration, f func()) (stop func()) {
 			go f() // it may call stop
 		}
 	})
-	return func() {
+	return func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		stopped = true
-		timer.Stop()
+		return timer.Stop()
 	}
 }
