@@ -99,7 +99,7 @@ func TestStoredOutputOfForgottenJobs(t *testing.T) {
 	t.Parallel()
 	store := openDir(t)
 	x := storeSite(t, store, 5*time.Millisecond)
-	x.run(&volleyv1.JobSpec{Name: "talks", Run: "echo hello"}, 3)
+	x.run(&volleyv1.JobSpec{Name: "talks", Run: "echo hello"}, 1) // with more, the last might still be on its way
 	poll(t, "output in the store", func() bool { return len(packsOf(t, store, x)) > 0 })
 	p := x.r.agent.procs
 	x.s.send(&volleyv1.ConnectResponse{UnneededJobs: &volleyv1.JobList{Jobs: []uint64{1}}})

@@ -119,7 +119,8 @@ func TestListingJSON(t *testing.T) {
         "peakMemoryBytes": 0,
         "cpuMs": 0,
         "workdir": "",
-        "noWorkdir": ""
+        "noWorkdir": "",
+        "address": ""
       }
     ],
     "params": "{broken",
