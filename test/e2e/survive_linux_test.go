@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // surviving is bounded, beside others.
@@ -16,6 +18,9 @@ func surviving(t *testing.T) context.Context {
 	t.Parallel()
 	return bounded(t)
 }
+
+// shortTasks pass through a worker while it is hit.
+var shortTasks = longtest.Size(400, 1000)
 
 // bounded bounds a test: beyond it something hangs.
 func bounded(t *testing.T) context.Context {
@@ -90,7 +95,7 @@ func TestSurviveNetworkCut(t *testing.T) {
 			f.coordinator()
 			f.worker("w1", "--cpus", "8")
 			long, open := f.beating("long", 4)
-			short := f.short("short", 1000)
+			short := f.short("short", shortTasks)
 			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
 			f.worker("w2", "--cpus", "8")
 			cut(f)
@@ -112,8 +117,8 @@ func TestSurviveNetworkCut(t *testing.T) {
 			})
 			open()
 			f.succeeded(long, 4, 4)
-			f.succeeded(short, 1000, f.job(short).GetLostAttempts())
-			t.Logf("%d of 1000 short tasks were started twice", f.apart("short.starts", 0))
+			f.succeeded(short, shortTasks, f.job(short).GetLostAttempts())
+			t.Logf("%d of %d short tasks were started twice", f.apart("short.starts", 0), shortTasks)
 			if n := f.apart("long.starts", 0); n != 4 {
 				t.Errorf("%d of the long tasks were started twice", n)
 			}
@@ -141,20 +146,20 @@ func TestSurviveAgent(t *testing.T) {
 			f.coordinator()
 			f.worker("w1", "--cpus", "24")
 			long, open := f.beating("long", 20)
-			short := f.short("short", 900)
+			short := f.short("short", shortTasks)
 			for n := 1; n <= 3; n++ {
-				f.until("short tasks", func() bool { return len(f.lines("short.starts")) > n*200 })
+				f.until("short tasks", func() bool { return len(f.lines("short.starts")) > n*shortTasks/5 })
 				hit(f)
 				f.until("the next agent", func() bool { return strings.Count(f.read("w1.log"), "msg=connected") == n+1 })
 			}
 			// One that was handed to the supervisor in the moment of the agent's death
 			// was not started, and counts as a lost attempt.
 			f.volley("wait", short)
-			f.succeeded(short, 900, f.job(short).GetLostAttempts())
+			f.succeeded(short, shortTasks, f.job(short).GetLostAttempts())
 			open()
 			f.succeeded(long, 20, 0)
 			f.once("long", 20)
-			f.once("short", 900)
+			f.once("short", shortTasks)
 		})
 	}
 }
@@ -176,18 +181,18 @@ func TestSurviveStop(t *testing.T) {
 			f.coordinator()
 			f.worker("w1", "--cpus", "8")
 			long, open := f.beating("long", 4)
-			short := f.short("short", 600)
+			short := f.short("short", shortTasks)
 			for n := 1; n <= 3; n++ {
-				f.until("short tasks", func() bool { return len(f.lines("short.starts")) > n*100 })
+				f.until("short tasks", func() bool { return len(f.lines("short.starts")) > n*shortTasks/6 })
 				signal(f, syscall.SIGSTOP)
 				f.during(time.Duration(n) * time.Second)
 				signal(f, syscall.SIGCONT)
 			}
-			f.succeeded(short, 600, 0)
+			f.succeeded(short, shortTasks, 0)
 			open()
 			f.succeeded(long, 4, 0)
 			f.once("long", 4)
-			f.once("short", 600)
+			f.once("short", shortTasks)
 		})
 		// After more than that others have the work. Tasks of an agent that is
 		// stopped do not run beside their repetitions; a machine that wakes up
@@ -197,7 +202,7 @@ func TestSurviveStop(t *testing.T) {
 			f.coordinator()
 			f.worker("w1", "--cpus", "8")
 			long, open := f.beating("long", 4)
-			short := f.short("short", 1000)
+			short := f.short("short", shortTasks)
 			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
 			signal(f, syscall.SIGSTOP)
 			f.worker("w2", "--cpus", "8")
@@ -216,7 +221,7 @@ func TestSurviveStop(t *testing.T) {
 			f.apart("long.beats", beats)
 			open()
 			f.succeeded(long, 4, 4)
-			f.succeeded(short, 1000, f.job(short).GetLostAttempts())
+			f.succeeded(short, shortTasks, f.job(short).GetLostAttempts())
 			f.apart("short.starts", starts)
 			if ends := f.lines("long.ends"); len(ends) != 4 {
 				t.Errorf("the long tasks ended %d times: %q", len(ends), ends)
