@@ -140,9 +140,6 @@ export RAPID_CHECKS ?= 40
 # Otherwise each process with the race detector sleeps for a second before it exits.
 export GORACE ?= atexit_sleep_ms=0
 
-# For tests within one process. Those that start the program leave it the garbage collection that users have.
-FEWER_COLLECTIONS := GOGC=400
-
 # go-test runs the tests of packages ($1) with flags ($2), after a prefix of the command ($3).
 # A test that fails runs once more by itself, since machines are busy; not after a data race.
 # Vetting is left to `make lint`.
@@ -162,12 +159,12 @@ test-processes: test-programs aws-clients uv ## Run only the tests that start th
 
 .PHONY: test-concurrent
 test-concurrent: test-programs ## Run only the tests of concurrent code, in random order
-	@$(call go-test,$(CONCURRENT_TESTS),$(RACE_FLAG) -shuffle=on -skip '$(BULK_PATTERN)',$(FEWER_COLLECTIONS) $(if $(RACE_FLAG),CGO_ENABLED=1))
+	@$(call go-test,$(CONCURRENT_TESTS),$(RACE_FLAG) -shuffle=on -skip '$(BULK_PATTERN)',$(if $(RACE_FLAG),CGO_ENABLED=1))
 
 # With nice, they use the CPU time that tests with leases and elections leave.
 .PHONY: test-serial
 test-serial: test-programs ## Run only the simulations and the tests of pure code
-	@$(call go-test,$(SERIAL_TESTS),,$(FEWER_COLLECTIONS) CGO_ENABLED=0 nice)
+	@$(call go-test,$(SERIAL_TESTS),,CGO_ENABLED=0 nice)
 
 .PHONY: test-bulk
 test-bulk: test-programs playwright ## Run only the tests with much data that test-concurrent leaves out
