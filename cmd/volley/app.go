@@ -298,6 +298,14 @@ func (a *app) withSession(ctx context.Context, do func(*session) error) (err err
 	return do(s)
 }
 
+// withRejoiningSession is withSession for work that can be repeated. It starts over if the owner of the directory
+// exits meanwhile, and what do has printed by then is printed again.
+func (a *app) withRejoiningSession(ctx context.Context, do func(*session) error) error {
+	return a.withSession(ctx, func(s *session) error {
+		return s.retryOnRejoin(ctx, sessionOptions{}, func() error { return do(s) })
+	})
+}
+
 // openSession connects to the coordinator that the flags name, or opens the embedded
 // one.
 func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, error) {

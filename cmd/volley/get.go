@@ -51,9 +51,7 @@ A file with other content is replaced only with --to or --restore.
 			if err := destination.Check(o.to); err != nil {
 				return usagef("--to: %w", err)
 			}
-			return a.withSession(cmd.Context(), func(s *session) error {
-				return s.retryOnRejoin(cmd.Context(), sessionOptions{}, func() error { return runGet(cmd.Context(), a, s, args, o) })
-			})
+			return a.withRejoiningSession(cmd.Context(), func(s *session) error { return runGet(cmd.Context(), a, s, args, o) })
 		},
 	}
 	a.outputFlag(c, "table", "table, wide, json, yaml or name")

@@ -162,9 +162,7 @@ func askExistingCoordinator(ctx context.Context, a *app, ifNone error, ask func(
 			return ifNone
 		}
 	}
-	return a.withSession(ctx, func(s *session) error {
-		return s.retryOnRejoin(ctx, sessionOptions{}, func() error { return ask(s) })
-	})
+	return a.withRejoiningSession(ctx, ask)
 }
 
 // newSubmitter returns a submitter that prints when it stores a large layer of an image.
