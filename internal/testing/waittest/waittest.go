@@ -13,12 +13,12 @@ import (
 // Patience bounds a wait. Beyond it something hangs: no test may judge how busy the machine is.
 const Patience = 5 * time.Minute
 
-// The pause between two polls is four times the duration of the last, within these bounds. A poll may
-// start a process or make a call, and a waiting test should leave the CPUs to others.
-const (
-	minPause = 5 * time.Millisecond
-	maxPause = 250 * time.Millisecond
-)
+// pauseAfter returns the pause after a poll: four times its duration, and longer as the wait goes on. A poll
+// may start a process or make a call, and a waiting test should leave the CPUs to others.
+func pauseAfter(poll, waited time.Duration) time.Duration {
+	least := min(5*time.Millisecond+waited/10, 50*time.Millisecond)
+	return min(max(4*poll, least), 500*time.Millisecond)
+}
 
 var errPatience = fmt.Errorf("not within %v", Patience)
 
@@ -33,9 +33,10 @@ func UntilContext(ctx context.Context, t testing.TB, what string, ok func() bool
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(ctx, Patience, errPatience)
 	defer cancel()
-	for began := time.Now(); !ok(); began = time.Now() {
+	first := time.Now()
+	for began := first; !ok(); began = time.Now() {
 		select {
-		case <-time.After(min(max(4*time.Since(began), minPause), maxPause)):
+		case <-time.After(pauseAfter(time.Since(began), time.Since(first))):
 		case <-ctx.Done():
 			t.Fatalf("waited for %s: %v", what, context.Cause(ctx))
 		}
