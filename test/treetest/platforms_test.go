@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
@@ -37,6 +38,35 @@ func TestPlatformsFindsErrors(t *testing.T) {
 	}
 }
 
+var (
+	platformFiles = token.NewFileSet()
+	// parsedDependencies has an *ast.File for each name. Most files are the same on all platforms.
+	parsedDependencies sync.Map
+)
+
+// parseDependency returns the declarations of a file that we depend on, without the bodies of its functions
+// and the elements of its tables.
+func parseDependency(name string, src []byte) (*ast.File, error) {
+	if f, ok := parsedDependencies.Load(name); ok {
+		return f.(*ast.File), nil
+	}
+	f, err := parser.ParseFile(platformFiles, name, src, parser.SkipObjectResolution)
+	if err != nil {
+		return f, err
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			n.Body = nil
+		case *ast.CompositeLit:
+			n.Elts = nil
+		}
+		return true
+	})
+	parsedDependencies.Store(name, f)
+	return f, nil
+}
+
 // typeErrors are those of our packages on a platform.
 func typeErrors(t *testing.T, target string, overlay map[string][]byte, patterns ...string) (errs []packages.Error) {
 	t.Helper()
@@ -45,21 +75,14 @@ func typeErrors(t *testing.T, target string, overlay map[string][]byte, patterns
 	goos, goarch, _ := strings.Cut(target, "/")
 	dir := root(t)
 	all, err := packages.Load(&packages.Config{
-		Dir: dir, Tests: true, Overlay: overlay,
+		Dir: dir, Fset: platformFiles, Tests: true, Overlay: overlay,
 		Env:  append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch),
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesSizes,
 		ParseFile: func(set *token.FileSet, name string, src []byte) (*ast.File, error) {
 			if strings.HasPrefix(name, dir) {
 				return parser.ParseFile(set, name, src, parser.SkipObjectResolution)
 			}
-			// Of what we depend on, the declarations do.
-			f, err := parser.ParseFile(set, name, src, parser.SkipObjectResolution)
-			for _, d := range f.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok {
-					fn.Body = nil
-				}
-			}
-			return f, err
+			return parseDependency(name, src)
 		},
 	}, patterns...)
 	if err != nil {
