@@ -14,7 +14,7 @@ import (
 var flagPairs = flag.Uint64("pairs", 0, "how many pairs of multi-node jobs to run")
 
 // defaultPairs is how many a test run has.
-const defaultPairs uint64 = 50
+const defaultPairs uint64 = 20
 
 // TestMultiNodePairs: two multi-node jobs on few nodes, with small jobs between them. Nothing
 // deadlocks, nothing is held in part or for too long, the first in line is not

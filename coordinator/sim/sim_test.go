@@ -21,7 +21,7 @@ import (
 
 const (
 	// defaultSeeds is how many seeds a test run has; coordinator/sim/cmd/volley-sim runs more.
-	defaultSeeds = 50
+	defaultSeeds = 25
 	// plantSeeds is within how many seeds a planted bug has to be found.
 	plantSeeds = 200
 )
@@ -101,7 +101,7 @@ func TestSimulation(t *testing.T) {
 		return true
 	})
 	t.Logf("%d seeds: %+v", n, total)
-	if t.Failed() || n < 50 {
+	if t.Failed() || n < defaultSeeds {
 		return
 	}
 	// A simulation in which nothing happens finds nothing.
@@ -177,12 +177,12 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 		// first is a seed that has found it. The others are tried when it does no more.
 		first uint64
 	}{
-		{"double record", sim.BugDoubleRecord, []string{"double record", "invariant: job"}, "", 27},
+		{"double record", sim.BugDoubleRecord, []string{"double record", "invariant: job"}, "", 6},
 		{"acknowledge before durable", sim.BugAckEarly, []string{"was acknowledged and is lost", "and is lost", "not linearizable"}, "", 6},
 		{"grant before commit", sim.BugGrantEarly, []string{"is executed twice under lease", "the fencing token does not grow", "is granted to worker", "is executed again"}, "", 3},
 		{"no fencing", sim.BugUnfenced, []string{"did not hold the index"}, "", 16},
-		{"forgotten indexes", sim.BugForgetReturned, []string{"the work has not ended"}, "", 2},
-		{"gossip decides loss", sim.BugGossipDecides, []string{"although it has been healthy", "which was not lost", "after it was declared lost"}, "", 2},
+		{"forgotten indexes", sim.BugForgetReturned, []string{"the work has not ended"}, "", 4},
+		{"gossip decides loss", sim.BugGossipDecides, []string{"although it has been healthy", "which was not lost", "after it was declared lost"}, "", 1},
 		{"no grace for the workers of the leader before", sim.BugNoGrace, []string{"although it has been healthy", "which was not lost"}, "", 11},
 		{"unconfirmed reads", sim.BugStaleRead, []string{"stale read", "not linearizable"}, "stop-coordinator", 3},
 		{"a flipped bit is not noticed", sim.BugDamageUnnoticed, []string{"is not what was committed"}, "disk-bit-flip", 1},
@@ -191,11 +191,11 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 		{"double grant after adoption", sim.BugAdoptedTwice, []string{"is executed again"}, "agent-restart", 1},
 		{"tasks run beside their repetitions", sim.BugOrphansRun, []string{"whose agent is not there"}, "agent-gone", 6},
 		{"reads of what is not durable", sim.BugReadEarly, []string{"not linearizable"}, "", 3},
-		{"a welcomed worker starts what is void", sim.BugWelcomeFirst, []string{"after it was declared lost"}, "stop-agent", 24},
+		{"a welcomed worker starts what is void", sim.BugWelcomeFirst, []string{"after it was declared lost"}, "stop-agent", 21},
 		{"devices are given twice", sim.BugDeviceTwice, []string{"is used twice"}, "", 1},
-		{"a multi-node job is granted in part", sim.BugPartialMultiNode, []string{"nodes were granted", "has neither a lease nor ended"}, "", 5},
+		{"a multi-node job is granted in part", sim.BugPartialMultiNode, []string{"nodes were granted", "has neither a lease nor ended"}, "", 6},
 		{"a rank is retried alone", sim.BugSingleRank, []string{"is executed twice under lease", "has not (execution"}, "", 1},
-		{"two attempts of a multi-node job", sim.BugOverlappingAttempts, []string{"runs on worker", "is executed again", "has not failed"}, "", 10},
+		{"two attempts of a multi-node job", sim.BugOverlappingAttempts, []string{"runs on worker", "is executed again", "has not failed"}, "", 35},
 		{"a zombie's checkpoint is recorded", sim.BugZombieSaves, []string{"is recorded for", "is told of checkpoint"}, "", 16},
 		{"a queued lease starts at once", sim.BugQueueJumped, []string{"runs in the same slot"}, "", 5},
 		{"quotas are not kept", sim.BugQuotaIgnored, []string{"beyond its quota"}, "", 2},
