@@ -54,7 +54,7 @@ func (p *awsPoller) submit(ctx context.Context, t *testing.T, name, waitFor stri
 	if _, err := p.batch.RegisterJobDefinition(ctx, &batch.RegisterJobDefinitionInput{
 		JobDefinitionName: &name, Type: types.JobDefinitionTypeContainer,
 		ContainerProperties: &types.ContainerProperties{
-			Image: new("host"), Command: []string{"sh", "-c", `echo before; until [ -e "$0" ]; do sleep 0.1; done; echo after`, waitFor},
+			Image: new("host"), Command: []string{"sh", "-c", `echo before; until [ -e "$0" ]; do sleep 0.2; done; echo after`, waitFor},
 			ResourceRequirements: []types.ResourceRequirement{{Type: types.ResourceTypeVcpu, Value: new("1")}, {Type: types.ResourceTypeMemory, Value: new("64")}},
 		},
 	}); err != nil {

@@ -87,7 +87,7 @@ func TestAWSTasks(t *testing.T) {
 		{
 			"nodes", `env {name: "WORLD_SIZE" value: "own"} multi_node {nodes: 2 main_node: 1 end: GANG_END_MAIN share_workers: true groups {count: 1 ` +
 				shell(`echo $AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS > `+address+`; exit 1`) + `} groups {first: 1 count: 1 ` +
-				shell(`until [ -s `+address+` ]; do sleep 0.05; done; cat `+address+`; rm `+address+`
+				shell(`until [ -s `+address+` ]; do sleep 0.2; done; cat `+address+`; rm `+address+`
 					echo $AWS_BATCH_JOB_ID $AWS_BATCH_JOB_NODE_INDEX $AWS_BATCH_JOB_MAIN_NODE_INDEX $AWS_BATCH_JOB_NUM_NODES $WORLD_SIZE $RANK$AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS`) + `}}`,
 			"#1", `[0-9.]+\n` + uuid + `#1 1 1 2 own\nEssential.*\n`,
 		},

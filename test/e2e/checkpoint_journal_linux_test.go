@@ -35,7 +35,7 @@ run: |
   echo $VOLLEY_ATTEMPT >> attempts
   %[1]s checkpoint commit --step $VOLLEY_ATTEMPT
   echo $VOLLEY_ATTEMPT >> %[2]s/saved
-  while [ ! -e %[2]s/go ]; do sleep 0.1; done
+  while [ ! -e %[2]s/go ]; do sleep 0.2; done
 checkpoint: {every: 1h}
 `, volley, f.dir))
 	f.until("the first checkpoint", func() bool { return len(f.lines("saved")) == 1 })

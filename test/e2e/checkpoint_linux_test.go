@@ -127,7 +127,7 @@ run: |
   cd "$VOLLEY_CHECKPOINT_DIR"
   echo first > said
   touch %[1]s/begun
-  while [ ! -e %[1]s/go ]; do sleep 0.05; done
+  while [ ! -e %[1]s/go ]; do sleep 0.2; done
   echo last > said
   touch %[1]s/ended
 checkpoint: {every: 1h}

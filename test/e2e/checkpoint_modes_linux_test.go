@@ -75,7 +75,7 @@ func TestHookFails(t *testing.T) {
 	f.coordinator()
 	f.worker("w1", "--cpus", "1")
 	id := f.submit(`name: fails
-run: while [ ! -e ` + f.path("end") + ` ]; do sleep 0.1; done
+run: while [ ! -e ` + f.path("end") + ` ]; do sleep 0.2; done
 checkpoint: {every: 1s, mode: hook, hook: 'touch "$VOLLEY_CHECKPOINT_DIR/half"; kill -0 $VOLLEY_PID && echo no room here >&2; exit 3'}
 `)
 	f.until("the hook's complaint", func() bool {

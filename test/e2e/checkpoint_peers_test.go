@@ -75,15 +75,16 @@ func TestCheckpointPeers(t *testing.T) {
 		c.worker(name, "--cpus", "1", "--checkpoint-cache", "1GiB")
 	}
 	c.well(names...)
-	const size = 24 << 22 // 24 files of 4 MiB
-	c.must("run", "--context", "test", c.write("base.yaml", `name: base
+	const layers = 24 // each large enough for a block of its own
+	size := sized[int64](1<<20, 4<<20) * layers
+	c.must("run", "--context", "test", c.write("base.yaml", fmt.Sprintf(`name: base
 run: |
   cd "$VOLLEY_CHECKPOINT_DIR"
-  for i in $(seq 24); do head -c 4194304 /dev/urandom > layer$i; done
+  for i in $(seq %d); do head -c %d /dev/urandom > layer$i; done
   cat layer* | sha256sum > ../sum
   cat ../sum
 checkpoint: {}
-`))
+`, layers, size/layers)))
 	want := c.must("logs", "--context", "test", "base")
 
 	before := out.Load()
@@ -107,7 +108,7 @@ checkpoint: {from: base}
 			}
 		}
 	}
-	t.Logf("%.2f copies have left the store for %d tasks", float64(left)/size, restored)
+	t.Logf("%.2f copies have left the store for %d tasks", float64(left)/float64(size), restored)
 	// How much they have from each other depends on how busy the machine is. TestHundredBegin
 	// holds them to it, in virtual time.
 	if restored != len(names) || left < size || left >= int64(len(names))*size {

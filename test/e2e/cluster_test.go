@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -40,7 +41,7 @@ func sized[T any](short, large T) T {
 }
 
 // parallel is how many tests run at once for each CPU.
-const parallel = 3
+const parallel = 2
 
 // asHelper are what this program is instead when a test starts it so; they do not
 // return then.
@@ -53,6 +54,10 @@ func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "volley-e2e-")
 	if err != nil {
 		panic(err)
+	}
+	// Under nohup all programs would inherit that SIGHUP is ignored, but not from a process that catches it.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	// No warning about the GPUs of the machine that runs the tests.
 	if err := os.Setenv("CUDA_VISIBLE_DEVICES", ""); err != nil {

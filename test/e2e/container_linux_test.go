@@ -169,7 +169,7 @@ func TestImageOutlivesAgent(t *testing.T) {
 	id := c.submit(c.write("wait.yaml", fmt.Sprintf(`image: {name: %s, mounts: ["%s:/data"]}
 run: |
   echo before > /etc/mine; echo started >> /data/starts
-  until [ -e /data/go ]; do sleep 0.1; done
+  until [ -e /data/go ]; do sleep 0.2; done
   cat /etc/mine /etc/greeting
 `, name, shared)))
 	waittest.UntilContext(ctx, t, "the start of the task", func() bool {
@@ -207,13 +207,13 @@ multiNode: {nodes: 2, ranksPerNode: 2}
 resources: {cpu: 1}
 run: |
   echo rank $RANK > /dev/shm/$LOCAL_RANK
-  until [ -s /dev/shm/0 ] && [ -s /dev/shm/1 ]; do sleep 0.05; done
+  until [ -s /dev/shm/0 ] && [ -s /dev/shm/1 ]; do sleep 0.2; done
   if [ $RANK = 0 ]; then
     cat /dev/shm/1
-    volley rsh job$VOLLEY_JOB_ID-node1 'until [ -s /dev/shm/1 ]; do sleep 0.05; done; cat /etc/greeting /dev/shm/1'
+    volley rsh job$VOLLEY_JOB_ID-node1 'until [ -s /dev/shm/1 ]; do sleep 0.2; done; cat /etc/greeting /dev/shm/1'
     volley rsh job$VOLLEY_JOB_ID-node1 'echo > /dev/shm/done' || true # the node may end first
   elif [ $RANK != 1 ]; then
-    until [ -e /dev/shm/done ]; do sleep 0.05; done
+    until [ -e /dev/shm/done ]; do sleep 0.2; done
   fi
 `)
 	out, code := g.run("c", "run", job)

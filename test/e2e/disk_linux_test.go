@@ -33,7 +33,7 @@ const (
 // there, every index was recorded once and executed once.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
-	const size = 1500
+	size, seconds := sized[uint64](400, 1500), sized(0.3, 0.08) // of the array, and of each task
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
 	var disk *disks
@@ -107,7 +107,7 @@ func TestFullDisks(t *testing.T) {
 
 	// From here on, the array is what runs.
 	r, err := c.admin.Submit(ctx, client.Submission{Spec: &volleyv1.JobSpec{
-		Name: "array", Command: []string{"sh", "-c", fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep 0.08", c.data("array.txt"))},
+		Name: "array", Command: []string{"sh", "-c", fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep %v", c.data("array.txt"), seconds)},
 		Resources: &volleyv1.Resources{CpuMilli: 1000},
 		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: size}},
 	}})
@@ -122,7 +122,7 @@ func TestFullDisks(t *testing.T) {
 		}
 		return jobs[0].GetJob().GetCounts().GetSucceeded()
 	}
-	c.until("the array runs", func() bool { return done() > 25 })
+	c.until("the array runs", func() bool { return done() > size/60 })
 	for _, name := range threeNames {
 		disk.fill(c.data(name), diskKept*3/4)
 	}
@@ -155,7 +155,7 @@ func TestFullDisks(t *testing.T) {
 	at := done()
 	c.until("what runs goes on", func() bool {
 		now := done()
-		return now > at+125 || now == size
+		return now > at+size/12 || now == size
 	})
 	t.Logf("without room for new jobs, %d tasks of the array were recorded, then %d", at, done())
 	acked := l.acked.Load()
@@ -198,7 +198,7 @@ func TestFullDisks(t *testing.T) {
 	if j.GetCounts().GetSucceeded() != size || j.GetLostAttempts() != 0 {
 		t.Errorf("the array is %v", j)
 	}
-	if lines := c.lines("array.txt"); len(lines) != size {
+	if lines := c.lines("array.txt"); uint64(len(lines)) != size {
 		t.Errorf("%d executions of %d", len(lines), size)
 	}
 	c.eachOnce(r.GetJobId(), size)

@@ -132,11 +132,8 @@ func TestDigits(t *testing.T) {
 	const file = "examples/digits/sweep.yaml"
 	e := newExample(t, "digits", "train")
 	// With fewer epochs: `make demo` runs the file as it is.
-	const epochs = "15"
-	sweep := filepath.Join(e.dir, path.Base(file))
-	if b, err := os.ReadFile(sweep); err != nil || os.WriteFile(sweep, bytes.Replace(b, []byte(`--epochs, "60"`), []byte(`--epochs, "`+epochs+`"`), 1), 0o600) != nil {
-		t.Fatalf("cannot rewrite %s: %v", sweep, err)
-	}
+	epochs := sized("4", "15")
+	e.replace(file, `--epochs, "60"`, `--epochs, "`+epochs+`"`)
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 36, Succeeded: 36})
 
 	rows := e.results("digits-sweep", "--sort", "metric")
@@ -386,18 +383,33 @@ func (e *example) keepLines(name string, n int) {
 	}
 }
 
+// replace changes a text in the copy of a file, named as from the top of the repository.
+func (e *example) replace(file, from, to string) {
+	e.t.Helper()
+	name := filepath.Join(e.dir, path.Base(file))
+	text, err := os.ReadFile(name)
+	if err != nil || !bytes.Contains(text, []byte(from)) {
+		e.t.Fatalf("%s has no %q (%v)", file, from, err)
+	}
+	if err := os.WriteFile(name, bytes.Replace(text, []byte(from), []byte(to), 1), 0o600); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
 // TestLongDigits has the machine of a long training go, as its README says, and compares the
 // weights with those of one that nothing has happened to.
 func TestLongDigits(t *testing.T) {
 	t.Parallel()
 	const file = "examples/digits/long.yaml"
 	e := newExample(t, "digits", "train")
-	e.moved(file, "digits-long", 20)
-	if log := e.volley(0, "logs", "digits-long"); strings.Contains(log, "epoch  1 ") || !strings.Contains(log, "epoch 300 ") {
+	epochs := sized("120", "300")
+	e.replace(file, `--epochs, "300"`, `--epochs, "`+epochs+`"`)
+	e.moved(file, "digits-long", 3)
+	if log := e.volley(0, "logs", "digits-long"); strings.Contains(log, "epoch  1 ") || !strings.Contains(log, "epoch "+epochs+" ") {
 		t.Errorf("the last attempt began anew, or did not end:\n%.300s", log)
 	}
 	e.volley(0, "checkpoint", "get", "digits-long", "got")
-	alone := exec.Command(filepath.Join(e.dir, "train"), "--lr", "0.01", "--hidden", "64", "--epochs", "300", "--data", filepath.Join(e.dir, "digits.csv.gz"))
+	alone := exec.Command(filepath.Join(e.dir, "train"), "--lr", "0.01", "--hidden", "64", "--epochs", epochs, "--data", filepath.Join(e.dir, "digits.csv.gz"))
 	alone.Dir = t.TempDir()
 	alone.Env = append(os.Environ(), "VOLLEY_CHECKPOINT_DIR="+alone.Dir)
 	if out, err := alone.CombinedOutput(); err != nil {

@@ -15,12 +15,14 @@ func TestResumeTorch(t *testing.T) {
 	needPython(t, "torch", "python3-torch")
 	const file = "examples/resume/train.yaml"
 	e := newExample(t, "resume", "")
-	e.moved(file, "resume", 5)
+	epochs := sized("20", "40")
+	e.replace(file, "train.py]\ncheckpoint", `train.py, --epochs, "`+epochs+`"]`+"\ncheckpoint")
+	e.moved(file, "resume", 2)
 	log := e.volley(0, "logs", "resume")
 	if !strings.HasPrefix(log, "begins at epoch ") || strings.HasPrefix(log, "begins at epoch 0\n") {
 		t.Errorf("the last attempt began anew:\n%.300s", log)
 	}
-	alone := exec.CommandContext(t.Context(), "/usr/bin/python3", filepath.Join(e.dir, "train.py"))
+	alone := exec.CommandContext(t.Context(), "/usr/bin/python3", filepath.Join(e.dir, "train.py"), "--epochs", epochs)
 	alone.Dir = t.TempDir()
 	out, err := alone.CombinedOutput()
 	if err != nil {

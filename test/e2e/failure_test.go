@@ -31,7 +31,7 @@ run: |
   cd %s
   echo begin $VOLLEY_INDEX
   echo $$ >> pids
-  while [ ! -e gate ]; do sleep 0.05; done
+  while [ ! -e gate ]; do sleep 0.2; done
   echo end $VOLLEY_INDEX
   echo $VOLLEY_INDEX >> ended
 `, c.dir))

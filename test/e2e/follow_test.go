@@ -28,7 +28,7 @@ run: |
   if [ ! -e first ]; then
     touch first
     echo one
-    until [ -e go ]; do sleep 0.01; done
+    until [ -e go ]; do sleep 0.2; done
     exit 1
   fi
   echo two

@@ -33,7 +33,7 @@ tasks:
 	submit := func(name string) string {
 		t.Helper()
 		r, err := cl.Submit(ctx, client.Submission{Spec: &volleyv1.JobSpec{
-			Name: name, Queue: "notebooks", Run: "while [ ! -e " + c.dir + "/goal ]; do sleep 0.1; done",
+			Name: name, Queue: "notebooks", Run: "while [ ! -e " + c.dir + "/goal ]; do sleep 0.2; done",
 			Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: 1}},
 			Resources: &volleyv1.Resources{CpuMilli: 100, Gpu: 1}, Retry: &volleyv1.Retry{Attempts: 1},
 		}})

@@ -27,7 +27,7 @@ resources: {cpu: 1}
 run: |
   cd %s
   echo "$VOLLEY_NODE $VOLLEY_INDEX" >> begun
-  while [ ! -e gate ]; do sleep 0.05; done
+  while [ ! -e gate ]; do sleep 0.2; done
   echo $VOLLEY_INDEX >> ended
 `, c.dir))
 	c.write("begun", "")

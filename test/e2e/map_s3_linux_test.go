@@ -35,7 +35,7 @@ func TestMapOverS3AgentKilled(t *testing.T) {
 	id := c.submit(c.write("job.yaml", fmt.Sprintf(`run: |
   while read -r f; do mv "$f" "$f.out"; done < {records}
   touch %[1]s/started
-  until [ -e %[1]s/gate ]; do sleep 0.05; done
+  until [ -e %[1]s/gate ]; do sleep 0.2; done
   while read -r f; do cat "$f.out" || exit; done < {records}
 map: {over: 's3://data/*.txt', shard: {rows: 2}}
 `, c.dir)))

@@ -40,14 +40,15 @@ func TestMultiNodeMoves(t *testing.T) {
 	}
 	f.until("the workers", func() bool { return strings.Count(f.volley("nodes"), "READY") == 4 })
 
-	const steps = "12000"
+	// It takes as long at either size, so that it outlasts the faults.
+	steps, every, pause := sized("3000", "12000"), sized(75, 300), sized("5ms", "1ms")
 	id := f.submit(fmt.Sprintf(`name: heat
 run: |
   echo "$VOLLEY_NODE" > %s/at.$VOLLEY_ATTEMPT.$RANK
-  exec %s --steps %s --every 300 --pause 1ms
+  exec %s --steps %s --every %d --pause %s
 multiNode: {nodes: {min: 2, max: 3}}
 checkpoint: {}
-`, f.dir, f.path("heat"), steps))
+`, f.dir, f.path("heat"), steps, every, pause))
 	saved := regexp.MustCompile(`(?m)^\S+ +(\d+) `)
 	number := func() string {
 		m := saved.FindAllStringSubmatch(f.volley("checkpoint", "ls", id, "--store", f.path("store")), -1)

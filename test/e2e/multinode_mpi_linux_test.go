@@ -98,7 +98,7 @@ run: |
   grep -qx err err || exit 16
   # What runs there ends with what has started it.
   $agent job$VOLLEY_JOB_ID-node1 'echo $$ > `+multiNodeShare+`/shared/pid; exec sleep 1000' &
-  while [ ! -s `+multiNodeShare+`/shared/pid ]; do sleep 0.05; done
+  while [ ! -s `+multiNodeShare+`/shared/pid ]; do sleep 0.2; done
   kill -9 $!
   while $agent job$VOLLEY_JOB_ID-node1 "kill -0 $(cat `+multiNodeShare+`/shared/pid)" 2>/dev/null; do sleep 0.05; done
   echo well

@@ -101,7 +101,7 @@ func (h *machines) killWorker() {
 		}
 		return strings.TrimSpace(out)
 	}
-	must(c1, `printf 'name: long\nrun: until test -e /dev/shm/go; do sleep 0.1; done\n' >long.yaml`)
+	must(c1, `printf 'name: long\nrun: until test -e /dev/shm/go; do sleep 0.2; done\n' >long.yaml`)
 	id := must(c1, "volley submit long.yaml -o name")
 	c1.until("task", func() bool { return strings.Contains(must(c1, "volley ls --state running -o name"), id) })
 	before := must(w1, "systemctl show -p MainPID volley-worker")

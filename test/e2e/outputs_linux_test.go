@@ -52,7 +52,7 @@ func TestOutputsOutliveMachines(t *testing.T) {
 	c.write("train.yaml", fmt.Sprintf(`
 run: |
   echo {seed} >> %[1]s/starts
-  until test -e %[1]s/gate; do sleep 0.05; done
+  until test -e %[1]s/gate; do sleep 0.2; done
   yes {seed} | head -c %[2]d > model.pt
 sweep: {params: {seed: [a, b]}}
 resources: {exclusive: true}
@@ -195,7 +195,7 @@ func TestOutputsFeedJobsUnderNewLeader(t *testing.T) {
 	t.Parallel()
 	c := newThree(t.Context(), t, nil, nil)
 	c.worker("w1", volley)
-	c.write("train.yaml", "run: until test -e "+c.data("gate")+"; do sleep 0.05; done; echo weights {seed} > model.pt\nsweep: {params: {seed: [a, b]}}\noutputs: [model.pt]\n")
+	c.write("train.yaml", "run: until test -e "+c.data("gate")+"; do sleep 0.2; done; echo weights {seed} > model.pt\nsweep: {params: {seed: [a, b]}}\noutputs: [model.pt]\n")
 	c.write("each.yaml", "run: echo {seed} has $(cat model.pt)\nmap: {over: {job: train}}\ninputs: [{job: train, files: [model.pt]}]\n")
 	wantRun(c.cluster, 0, "submit train.yaml each.yaml")
 	c.running[c.leader(3)].kill()

@@ -32,7 +32,7 @@ run: |
   while :; do sleep 0.1; done
 `)
 	waittest.File(t, begun)
-	urgent := f.submit("name: quick\nqueue: urgent\nrun: until [ -e " + release + " ]; do sleep 0.1; done\n")
+	urgent := f.submit("name: quick\nqueue: urgent\nrun: until [ -e " + release + " ]; do sleep 0.2; done\n")
 	want := "it was preempted for job " + urgent + " of queue urgent and goes on from its checkpoint"
 	waittest.Until(t, "the urgent task runs", func() bool { return len(f.task(urgent).GetAttempts()) > 0 })
 	if out := strings.Join(strings.Fields(f.volley("why", long)), " "); !strings.Contains(out, want) {

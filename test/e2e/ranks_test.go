@@ -71,7 +71,7 @@ run: |
   echo "complaint of $RANK" >&2
   : > $VOLLEY_JOB_NAME.$RANK
   if [ $VOLLEY_ATTEMPT = 1 ]; then
-    for r in 0 1 2 3; do until [ -e $VOLLEY_JOB_NAME.$r ]; do sleep 0.1; done; done
+    for r in 0 1 2 3; do until [ -e $VOLLEY_JOB_NAME.$r ]; do sleep 0.2; done; done
     if [ $RANK = 2 ]; then exit 7; fi
     exec sleep 1000
   fi
@@ -159,7 +159,7 @@ func TestFollowRanks(t *testing.T) {
 workdir: .
 run: |
   if [ $RANK = 0 ] && [ $VOLLEY_ATTEMPT = 1 ]; then printf 'no end'; else echo "begins $VOLLEY_ATTEMPT"; fi
-  until [ -e go ]; do sleep 0.1; done
+  until [ -e go ]; do sleep 0.2; done
   if [ $RANK = 1 ] && [ $VOLLEY_ATTEMPT = 1 ]; then exit 1; fi
   if [ $VOLLEY_ATTEMPT = 1 ]; then exec sleep 1000; fi
   echo "ends $VOLLEY_ATTEMPT"

@@ -23,7 +23,7 @@ import (
 // runs while only the coordinator dies is not run again.
 func TestKills(t *testing.T) {
 	t.Parallel()
-	const size = 5000
+	size := sized[uint64](2000, 5000)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	c := newCluster(t, "--worker-lease", "4s")
@@ -39,7 +39,7 @@ func TestKills(t *testing.T) {
 	long := c.write("long.yaml", fmt.Sprintf(`name: long
 array: 4
 resources: {cpu: 0.1}
-run: echo "$VOLLEY_INDEX" >> %s/long.txt; while [ ! -e %s ]; do sleep 0.05; done
+run: echo "$VOLLEY_INDEX" >> %s/long.txt; while [ ! -e %s ]; do sleep 0.2; done
 `, c.dir, gate))
 	short := c.write("short.yaml", fmt.Sprintf(`name: short
 array: %d
@@ -49,7 +49,7 @@ run: echo "$VOLLEY_INDEX $VOLLEY_NODE" >> %s/short.txt
 	c.waitFor(ctx, longID, func(j *volleyv1.Job) bool { return j.GetCounts().GetRunning() == 4 })
 
 	recorded := func(share float64) func(*volleyv1.Job) bool {
-		return func(j *volleyv1.Job) bool { return float64(j.GetCounts().GetSucceeded()) >= share*size }
+		return func(j *volleyv1.Job) bool { return float64(j.GetCounts().GetSucceeded()) >= share*float64(size) }
 	}
 	for kill, share := range []float64{0.15, 0.3, 0.45} {
 		c.waitFor(ctx, shortID, recorded(share))
@@ -91,7 +91,7 @@ run: echo "$VOLLEY_INDEX $VOLLEY_NODE" >> %s/short.txt
 		}
 		seen[row.GetIndex()]++
 	}
-	for i := range uint64(size) {
+	for i := range size {
 		if seen[i] != 1 {
 			t.Errorf("index %d is recorded %d times", i, seen[i])
 		}

@@ -32,7 +32,7 @@ results: {to: out, format: jsonl}
 reuse: {ignore: [%[1]s/open]}
 run: |
   [ {n} = 3 ] || exit 0
-  until [ -e %[1]s/open ]; do sleep 0.05; done
+  until [ -e %[1]s/open ]; do sleep 0.2; done
   echo '{"late": true}' > results.json
 `, dir)
 }

@@ -23,7 +23,7 @@ run: |
   %s checkpoint commit
   exec 3> state
   head -c 12582912 /dev/zero >&3
-  until test -e %s; do sleep 0.05; done
+  until test -e %s; do sleep 0.2; done
 checkpoint: {every: 1s}
 `, volley, f.path("go")))
 	saved := regexp.MustCompile(`saved +\d+(ms|s) ago; .*12 MiB`)

@@ -133,9 +133,9 @@ func TestOwnerLeaves(t *testing.T) {
 		t.Run(fmt.Sprintf("interrupt=%v", interrupt), func(t *testing.T) {
 			t.Parallel()
 			f := newFolder(t)
-			f.write("short.yaml", "name: short\nworkdir: .\nresources: {cpu: 0.1}\nrun: until test -e short.go; do sleep 0.02; done\n")
+			f.write("short.yaml", "name: short\nworkdir: .\nresources: {cpu: 0.1}\nrun: until test -e short.go; do sleep 0.2; done\n")
 			for _, name := range []string{"long", "lone"} {
-				f.write(name+".yaml", fmt.Sprintf("name: %[1]s\nworkdir: .\nresources: {cpu: 0.1}\nrun: echo ran >> %[1]s.ran; until test -e long.go; do sleep 0.02; done\n", name))
+				f.write(name+".yaml", fmt.Sprintf("name: %[1]s\nworkdir: .\nresources: {cpu: 0.1}\nrun: echo ran >> %[1]s.ran; until test -e long.go; do sleep 0.2; done\n", name))
 			}
 			short := f.start("run", "short.yaml", "-o", "json")
 			waittest.Until(t, "owner", func() bool { return f.exists(".volley/endpoint.json") })
@@ -176,7 +176,7 @@ func TestOwnerLeaves(t *testing.T) {
 func TestHangUp(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	f.write("job.yaml", "name: job\nworkdir: .\nrun: trap 'echo > stopped; exit 1' TERM; echo > started; until test -e go; do sleep 0.02; done\n")
+	f.write("job.yaml", "name: job\nworkdir: .\nrun: trap 'echo > stopped; exit 1' TERM; echo > started; until test -e go; do sleep 0.2; done\n")
 	p := f.start("run", "job.yaml")
 	waittest.Until(t, "task", func() bool { return f.exists("started") })
 	p.signal(t, syscall.SIGHUP)
@@ -242,7 +242,7 @@ func TestKilledRunRepeatsNothing(t *testing.T) {
 func TestSameFileTwice(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	f.write("job.yaml", "name: job\narray: 8\nworkdir: .\nresources: {cpu: 0.1}\nrun: echo $VOLLEY_INDEX >> ran; until test -e go; do sleep 0.02; done\n")
+	f.write("job.yaml", "name: job\narray: 8\nworkdir: .\nresources: {cpu: 0.1}\nrun: echo $VOLLEY_INDEX >> ran; until test -e go; do sleep 0.2; done\n")
 	both := []*process{f.start("run", "job.yaml"), f.start("run", "job.yaml")}
 	const follows = "job 1 of the same name is already doing this work: following it"
 	waittest.Until(t, "follower", func() bool {

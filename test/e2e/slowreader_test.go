@@ -19,7 +19,7 @@ func TestReaderOutlivesTheOwner(t *testing.T) {
 	f := newFolder(t)
 	f.write("big.yaml", "array: 8\nrun: seq 1 900000; echo end >&2\n")
 	f.write("long.yaml", "run: seq 1 4000000\n")
-	f.write("other.yaml", "workdir: .\nrun: touch started; until [ -e stop ]; do sleep 0.05; done\n")
+	f.write("other.yaml", "workdir: .\nrun: touch started; until [ -e stop ]; do sleep 0.2; done\n")
 	for _, file := range []string{"big.yaml", "long.yaml"} {
 		if p := f.start("run", file, "-o", "name"); p.wait(t) != 0 {
 			t.Fatal(p.log)

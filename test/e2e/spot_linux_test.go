@@ -93,7 +93,7 @@ func TestCostOfInterruptions(t *testing.T) {
 	f := newField(bounded(t), t)
 	f.coordinator()
 	f.worker("w1", "--cpus", "2", "--price", "7200") // for one of the CPUs 1 a second
-	id := f.submit(fmt.Sprintf("name: j\nrun: |\n  echo begins >> %s\n  until test -e %s; do sleep 0.05; done\n", f.path("runs"), f.path("go")))
+	id := f.submit(fmt.Sprintf("name: j\nrun: |\n  echo begins >> %s\n  until test -e %s; do sleep 0.2; done\n", f.path("runs"), f.path("go")))
 	f.until("the task runs", func() bool { return len(f.lines("runs")) == 1 })
 	f.worker("w2", "--cpus", "2", "--price", "7200")
 	f.until("w2 is there", func() bool { return strings.Contains(f.volley("nodes", "-o", "name"), "w2") })

@@ -3,10 +3,7 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +28,7 @@ func TestStopRuleSurvivesFailures(t *testing.T) {
 	file := c.write("fit.yaml", `
 run: |
   echo loss=9
-  until [ {index} != 2 ] || [ -e go ]; do sleep 0.1; done
+  until [ {index} != 2 ] || [ -e go ]; do sleep 0.2; done
   echo loss={index}
   [ {index} = 0 ] || exec sleep 600
 array: 3
@@ -70,14 +67,11 @@ func TestDigitsASHA(t *testing.T) {
 	t.Parallel()
 	const file = "examples/digits/asha.yaml"
 	e := newExample(t, "digits", "train")
-	replace := func(from, to string) {
-		path := filepath.Join(e.dir, filepath.Base(file))
-		if b, err := os.ReadFile(path); err != nil || os.WriteFile(path, bytes.Replace(b, []byte(from), []byte(to), 1), 0o600) != nil {
-			t.Fatalf("cannot rewrite %s: %v", path, err)
-		}
-	}
-	replace("points: 60", sized("points: 2", "points: 60"))
+	e.replace(file, "points: 60", sized("points: 2", "points: 60"))
 	for _, name := range sized([]string{"asha"}, []string{"asha", "no rule"}) {
+		if name == "no rule" {
+			e.replace(file, "\nstop:", "\n# stop:")
+		}
 		e.run(0, file)
 		steps, last := e.results("digits-asha", "--history"), map[any]row{}
 		for _, r := range steps {
@@ -92,6 +86,5 @@ func TestDigitsASHA(t *testing.T) {
 			ms += r.number(t, "durationMs")
 		}
 		t.Logf("%s: %d epochs, %.1f s of task time, best val_loss %v", name, len(steps), ms/1000, rows[0]["val_loss"])
-		replace("\nstop:", "\n# stop:")
 	}
 }

@@ -55,14 +55,14 @@ func TestSurviveClockSteps(t *testing.T) {
 	long, open := f.beating("long", 4)
 	f.worker("w2", "--cpus", "8")
 	connected := 1
-	n := 0
+	n, tasks := 0, sized(16, 40)
 	works := func(what string) {
 		t.Helper()
 		n++
 		name := fmt.Sprint("short", n)
 		beats := len(f.lines("long.beats"))
-		f.succeeded(f.short(name, 40), 40, 0)
-		f.once(name, 40)
+		f.succeeded(f.short(name, tasks), tasks, 0)
+		f.once(name, tasks)
 		f.until("the long tasks to go on", func() bool { return len(f.lines("long.beats")) > beats+4 })
 		if starts := f.lines("long.starts"); len(starts) != 4 {
 			t.Fatalf("%s: the long tasks were started anew: %q", what, starts)
@@ -89,7 +89,7 @@ func TestSurviveClockSteps(t *testing.T) {
 	f.volley("node", "drain", "w1", "--deadline", "10m")
 	set("c", time.Hour)
 	beats := len(f.lines("long.beats"))
-	f.until("the tasks of the drained node to go on", func() bool { return len(f.lines("long.beats")) > beats+80 })
+	f.until("the tasks of the drained node to go on", func() bool { return len(f.lines("long.beats")) > beats+4*2*beatsPerSecond })
 	set("c", 0)
 	f.volley("node", "resume", "w1")
 	// And one of three seconds takes no hour.

@@ -250,6 +250,9 @@ func (f *field) job(id string) *volleyv1.Job {
 	return j
 }
 
+// beatsPerSecond is that of one task of a beating job. Each beat starts a process.
+const beatsPerSecond = 4
+
 // beating is a job of n tasks that run until the file of the name is there, each
 // on a CPU of its own. They tell their start in NAME.starts, with the node and
 // the lease, and that they live in NAME.beats.
@@ -262,10 +265,10 @@ run: |
   echo "$VOLLEY_INDEX $VOLLEY_NODE $VOLLEY_LEASE" >> %[2]s.starts
   while [ ! -e %[2]s ]; do
     echo "$VOLLEY_INDEX $VOLLEY_NODE $VOLLEY_LEASE" >> %[2]s.beats
-    sleep 0.1
+    sleep %[4]v
   done
   echo "$VOLLEY_INDEX $VOLLEY_NODE $VOLLEY_LEASE" >> %[2]s.ends
-`, f.dir, name, n))
+`, f.dir, name, n, 1.0/beatsPerSecond))
 	f.until("the tasks of "+name, func() bool { return len(f.lines(name+".starts")) == n })
 	for f.job(id).GetCounts().GetRunning() != uint64(n) {
 		f.during(200 * time.Millisecond) // every look is a process
@@ -279,8 +282,8 @@ func (f *field) short(name string, n int) string {
 	return f.submit(fmt.Sprintf(`name: %[2]s
 array: %[3]d
 resources: {cpu: 0.5}
-run: echo "$VOLLEY_INDEX $VOLLEY_NODE $VOLLEY_LEASE" >> %[1]s/%[2]s.starts; sleep 0.02
-`, f.dir, name, n))
+run: echo "$VOLLEY_INDEX $VOLLEY_NODE $VOLLEY_LEASE" >> %[1]s/%[2]s.starts; sleep %[4]v
+`, f.dir, name, n, shortSeconds))
 }
 
 // succeeded waits for the end of a job, and checks that it has succeeded, that

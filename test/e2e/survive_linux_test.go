@@ -19,8 +19,9 @@ func surviving(t *testing.T) context.Context {
 	return bounded(t)
 }
 
-// shortTasks pass through a worker while it is hit.
-var shortTasks = longtest.Size(400, 1000)
+// shortTasks pass through a worker while it is hit. Each sleeps for shortSeconds: fewer of them must outlast the
+// same faults.
+var shortTasks, shortSeconds = longtest.Size(150, 1000), longtest.Size(0.08, 0.02)
 
 // bounded bounds a test: beyond it something hangs.
 func bounded(t *testing.T) context.Context {
@@ -38,12 +39,12 @@ func TestSurviveCoordinatorGone(t *testing.T) {
 	f.coordinator()
 	f.worker("w1", "--cpus", "8")
 	long, open := f.beating("long", 4)
-	short := f.short("short", 400)
-	f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
+	short := f.short("short", shortTasks)
+	f.until("short tasks", func() bool { return len(f.lines("short.starts")) > shortTasks/10 })
 	f.kill("c")
 	f.during(5 * time.Second)
 	started := len(f.lines("short.starts"))
-	if started == 400 {
+	if started == shortTasks {
 		t.Error("all short tasks were started without a coordinator")
 	}
 	f.kill("w1")
@@ -58,9 +59,9 @@ func TestSurviveCoordinatorGone(t *testing.T) {
 	f.until("their end", func() bool { return len(f.lines("long.ends")) == 4 })
 	f.coordinator()
 	f.succeeded(long, 4, 0)
-	f.succeeded(short, 400, 0)
+	f.succeeded(short, shortTasks, 0)
 	f.once("long", 4)
-	f.once("short", 400)
+	f.once("short", shortTasks)
 }
 
 // TestSurviveNetworkCut: a worker is cut off, in both directions or one.
@@ -72,16 +73,16 @@ func TestSurviveNetworkCut(t *testing.T) {
 		f.coordinator()
 		f.worker("w1", "--cpus", "8")
 		long, open := f.beating("long", 4)
-		short := f.short("short", 400)
-		f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
+		short := f.short("short", shortTasks)
+		f.until("short tasks", func() bool { return len(f.lines("short.starts")) > shortTasks/10 })
 		f.isolate("w1")
 		f.during(3 * time.Second)
 		f.net.Heal()
-		f.succeeded(short, 400, 0)
+		f.succeeded(short, shortTasks, 0)
 		open()
 		f.succeeded(long, 4, 0)
 		f.once("long", 4)
-		f.once("short", 400)
+		f.once("short", shortTasks)
 	})
 	// After a longer one the work is elsewhere. The worker has started nothing by
 	// then; what ran there runs on until it hears of it, and counts nothing.
@@ -96,7 +97,7 @@ func TestSurviveNetworkCut(t *testing.T) {
 			f.worker("w1", "--cpus", "8")
 			long, open := f.beating("long", 4)
 			short := f.short("short", shortTasks)
-			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
+			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > shortTasks/10 })
 			f.worker("w2", "--cpus", "8")
 			cut(f)
 			f.until("the long tasks on the other worker", func() bool { return len(f.lines("long.starts")) == 8 })
@@ -203,7 +204,7 @@ func TestSurviveStop(t *testing.T) {
 			f.worker("w1", "--cpus", "8")
 			long, open := f.beating("long", 4)
 			short := f.short("short", shortTasks)
-			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > 50 })
+			f.until("short tasks", func() bool { return len(f.lines("short.starts")) > shortTasks/10 })
 			signal(f, syscall.SIGSTOP)
 			f.worker("w2", "--cpus", "8")
 			f.until("the long tasks on the other worker", func() bool { return len(f.lines("long.starts")) == 8 })
@@ -215,7 +216,7 @@ func TestSurviveStop(t *testing.T) {
 			// have its first word still to say.
 			beats, starts := 0, 0
 			if name == "machine" {
-				beats, starts = 4*20, 16
+				beats, starts = 4*2*beatsPerSecond, 16
 			}
 			f.during(3 * time.Second)
 			f.apart("long.beats", beats)
@@ -243,7 +244,7 @@ func TestSurviveOrphans(t *testing.T) {
 	f.until("the tasks on the other worker", func() bool { return len(f.lines("long.starts")) == 8 })
 	t.Logf("%v after the death of their worker the tasks run elsewhere", time.Since(killed).Round(time.Millisecond))
 	beats := len(f.lines("long.beats"))
-	f.until("them to go on", func() bool { return len(f.lines("long.beats")) > beats+40 })
+	f.until("them to go on", func() bool { return len(f.lines("long.beats")) > beats+16 })
 	if n := f.apart("long.beats", 0); n != 4 {
 		t.Errorf("%d tasks were repeated", n)
 	}

@@ -22,7 +22,7 @@ import (
 // was executed twice.
 func TestThreeCoordinators(t *testing.T) {
 	t.Parallel()
-	const size = 4000
+	size := sized[uint64](1500, 4000)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	c := newCluster(t)
@@ -149,7 +149,7 @@ func TestThreeCoordinators(t *testing.T) {
 		t.Errorf("job is %v", j)
 	}
 	lines := c.lines("short.txt")
-	if len(lines) != size {
+	if uint64(len(lines)) != size {
 		t.Errorf("%d executions of %d", len(lines), size)
 	}
 	leader(cl, 3)

@@ -278,7 +278,7 @@ func (c *cluster) round(f fault) time.Duration {
 	c.write("job.yaml", `name: gated
 run: |
   echo "$(hostname) $(date +%s%N)" >> `+inside+`/starts
-  while [ ! -e `+inside+`/gate ]; do sleep 0.05; done
+  while [ ! -e `+inside+`/gate ]; do sleep 0.2; done
 `)
 	id := strings.TrimSpace(c.must("c1", "submit", inside+"/job.yaml", "-o", "name"))
 	c.until("a first start", func() bool { return len(c.begun()) == 1 })
