@@ -298,7 +298,7 @@ func TestHostileCalls(t *testing.T) {
 				_ = conn.Close()
 				conn = dialTLS(t, b.addr, b.as(role, "h2"))
 			}
-			for range longtest.Size(2, 6) * rounds() {
+			for range longtest.Size(1, 6) * rounds() {
 				first, second := hostile.Message(rng, m.Input()), hostile.Message(rng, m.Input())
 				var events volleyv1.ListEventsRequest
 				if m.Path == volleyv1.EventService_ListEvents_FullMethodName && proto.Unmarshal(first, &events) == nil && events.GetFollow() {

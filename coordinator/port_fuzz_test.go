@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/hostile"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -99,7 +100,7 @@ func FuzzSession(f *testing.F) {
 	rng := rand.New(rand.NewPCG(hostileSeed, 4))
 	connect := volleyv1.File_volley_v1_worker_proto.Services().ByName("WorkerService").Methods().ByName("Connect")
 	m := hostile.Method{MethodDescriptor: connect, Path: volleyv1.WorkerService_Connect_FullMethodName}
-	for range 20 {
+	for range longtest.Size(6, 20) {
 		f.Add(hostile.Message(rng, connect.Input()), hostile.Message(rng, connect.Input()))
 	}
 	epoch := uint64(0)

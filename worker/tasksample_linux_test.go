@@ -25,9 +25,9 @@ tasks: [{utilization: 0.25, memory: 10GiB}]
 		busy := gpuSpec(1)
 		busy.Command = nil
 		// The work is in a child.
-		busy.Run = "sh -c 'while [ ! -e " + x.dir + "/go ]; do :; done' & wait"
+		busy.Run = "sh -c 'until [ -e " + x.dir + "/go ]; do i=0; while [ $((i += 1)) -lt 5000 ]; do :; done; sleep 0.2; done' & wait"
 		quiet := gpuSpec(0)
-		quiet.Command, quiet.Run = nil, "while [ ! -e "+x.dir+"/go ]; do sleep 0.05; done"
+		quiet.Command, quiet.Run = nil, "while [ ! -e "+x.dir+"/go ]; do sleep 0.2; done"
 		x.s.send(&volleyv1.ConnectResponse{
 			Jobs: []*volleyv1.WorkerJob{jobOf(1, 1, busy), jobOf(2, 1, quiet)},
 			Grants: []*volleyv1.Grant{

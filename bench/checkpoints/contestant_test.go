@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/worker/checkpoint"
@@ -80,7 +78,7 @@ type cost struct {
 
 func (c contestant) run(tb testing.TB, args []string) cost {
 	tb.Helper()
-	unix.Sync()
+	flushPageCache()
 	cmd := exec.CommandContext(tb.Context(), c.program, args...)
 	// What else there may be of them is for other servers.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "RCLONE_") })

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
@@ -123,6 +124,14 @@ func copies(t *testing.T, server *s3test.Server, tree *tree) []copied {
 		}
 	}
 	return out
+}
+
+// flushPageCache keeps earlier writes out of a time that is published. It also writes out all that other tests
+// have written, so it is left out otherwise.
+func flushPageCache() {
+	if *write != "" || *results != "" {
+		syscall.Sync()
+	}
 }
 
 func remove(tb testing.TB, dir string) {

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
@@ -83,7 +81,7 @@ func besideTask(t *testing.T, server *s3test.Server, tree *tree) (s slowed) {
 	for r := range *rounds {
 		for i := range 2 {
 			save(t, l, tree.dir)
-			unix.Sync()
+			flushPageCache()
 			saved := i != r%2
 			ctx, cancel := context.WithCancel(t.Context())
 			var beside sync.WaitGroup

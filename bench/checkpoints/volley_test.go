@@ -11,11 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
@@ -48,7 +47,7 @@ func open(t *testing.T, bucket string) *counted {
 // save makes a checkpoint, and returns how long that took.
 func save(t *testing.T, l *checkpoint.History, dir string) float64 {
 	t.Helper()
-	unix.Sync()
+	flushPageCache()
 	begin := time.Now()
 	if _, err := l.Commit(t.Context(), dir, nil); err != nil {
 		t.Fatal(err)
@@ -106,7 +105,7 @@ func sweep(t *testing.T, server *s3test.Server, tree *tree) (s swept) {
 	store := open(t, server.Bucket(name))
 	defer server.Remove(name)
 	first := int64(0)
-	for i := range 8 {
+	for i := range longtest.Size(3, 8) {
 		s.Changed = float64(tree.change(5)) / float64(tree.bytes)
 		// A repository for each: they may be on as many machines.
 		took := save(t, line(t, store, fmt.Sprintf("bench/1/%d", i)), tree.dir)
@@ -116,7 +115,7 @@ func sweep(t *testing.T, server *s3test.Server, tree *tree) (s swept) {
 		s.Tasks, s.Stored = i+1, float64(store.bytes.Load())/float64(first)
 		t.Logf("%d tasks: %.2f times the bytes of the first, %.2fs", s.Tasks, s.Stored, took)
 	}
-	if s.Stored > 2 {
+	if s.Stored > 1+float64(s.Tasks-1)/7 { // eight tasks store at most twice as much
 		t.Errorf("%d tasks store %.2f times what one does", s.Tasks, s.Stored)
 	}
 	return s
@@ -147,7 +146,7 @@ func smallFiles(t *testing.T, server *s3test.Server) (s small) {
 	}
 	back := filepath.Join(t.TempDir(), "back")
 	l := line(t, store, "bench/1/0")
-	unix.Sync()
+	flushPageCache()
 	begin := time.Now()
 	if _, err := l.Restore(t.Context(), back); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
@@ -276,7 +277,8 @@ func TestSnapshotDirectoryLost(t *testing.T) {
 // sees all of it arrive when he does.
 func TestBackpressure(t *testing.T) {
 	t.Parallel()
-	const size, limit, n = 1 << 10, 64 << 10, 20000
+	const size, limit = 1 << 10, 64 << 10
+	n := longtest.Size(5000, 20000)
 	j, err := OpenRaft(RaftConfig{Dir: t.TempDir(), maxWaiting: limit})
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/journal"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // childEnv makes the test binary play another process: kind, then arguments.
@@ -147,7 +148,7 @@ func TestKill(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "journal")
 	acknowledged := 0 // numbers below are durable
 	snapshots := 0
-	for round := range 14 {
+	for round := range longtest.Size(9, 14) {
 		cmd := child(t, "append", dir)
 		var stderr bytes.Buffer
 		cmd.Stderr = &stderr

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // TestHostileLinks: a task cannot have a worker read for it what it may not read itself,
@@ -51,7 +53,7 @@ func TestHostileLinks(t *testing.T) {
 		}
 	})
 	commits := 0
-	for range 60 {
+	for range longtest.Size(20, 60) {
 		if _, err := l.Commit(t.Context(), dir, nil); err == nil {
 			commits++
 		}

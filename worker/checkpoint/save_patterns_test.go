@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // habits are ways in which programs save. Each writes save n, and nothing else.
@@ -71,7 +73,7 @@ func TestEachSaveCounts(t *testing.T) {
 			t.Parallel()
 			dir, repo := t.TempDir(), NewRepo(openDir(t))
 			l := open(t, repo, 1)
-			for n := uint64(1); n <= 4; n++ {
+			for n := uint64(1); n <= longtest.Size[uint64](3, 4); n++ {
 				if err := save(dir, n); err != nil {
 					t.Fatal(err)
 				}

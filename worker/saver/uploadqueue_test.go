@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // slowUplink is a store that takes so many bytes each second, whoever sends them.
@@ -51,7 +52,9 @@ func (n *slowUplink) Put(ctx context.Context, key string, body io.ReadSeeker, co
 // the order of work for each byte more of it survives than when all send at once; small ones
 // are stored whatever they are worth.
 func TestMostWorkFirst(t *testing.T) {
-	const block, rate, left = 16 << 20, 16 << 20, 20 * time.Second
+	const left = 20 * time.Second
+	block := longtest.Size[int64](smallUpload, 16<<20)
+	rate := float64(block) // bytes a second
 	tasks := []struct {
 		blocks int64 // 0: a small one
 		work   time.Duration

@@ -22,6 +22,7 @@ func TestMock(t *testing.T) {
 	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
 	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
 	build.Dir = filepath.Join("..", "..", "internal", "tools", "metadatamock")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // also under the race detector, so that it is compiled once
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the mock: %v\n%s", err, out)
 	}

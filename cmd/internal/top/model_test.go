@@ -333,7 +333,7 @@ func TestEverySize(t *testing.T) {
 	s := lab()
 	s.Nodes[0].Name = "gpu-10-名前が長い-\x1b[31m-\u202eabc"
 	for _, o := range []Options{{}, {Color: true}, {ASCII: true, Color: true}} {
-		for width := 0; width < 170; width += 13 {
+		for width := 0; width < 170; width += longtest.Size(26, 13) {
 			for height := 0; height < 30; height += 5 {
 				u := start(t, s, width, height, o)
 				u.press("down", "down", "v", "tab", "down", "/g", "enter", "s", "enter", "?", "?", "/")

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/coordinator/journal"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 )
 
 // Subject is an implementation on fresh storage.
@@ -115,7 +116,7 @@ func testManyInFlight(t *testing.T, s Subject) {
 }
 
 func testSizes(t *testing.T, s Subject) {
-	large := bytes.Repeat([]byte("volley"), 8<<20/6)
+	large := bytes.Repeat([]byte("volley"), longtest.Size(2<<20, 8<<20)/6)
 	data := [][]byte{{}, {0}, large, []byte("after")}
 	o := open(t, s)
 	o.put(data...)
