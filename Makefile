@@ -101,18 +101,18 @@ deps: ## Install system packages that the tests need
 		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
 	else echo "missing, and the tests that need them say so:$$missing"; fi
 
-# Tests run in four groups, side by side, and each test is in one of them. Only the race
+# Tests run in four groups, and each test is in one of them. Only the race
 # detector and NVML need cgo. All else is built without it, tests and linter alike, so that it is compiled once.
 #
-# These start the program, which is built without the race detector, and mostly wait for it.
-PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./coordinator/internal/provider/ec2 ./test/nemesis/survive ./test/compat $(addprefix ./bench/,. bare checkpoints gpu peers)
+# These start a program many times, which is built without the race detector, and mostly wait for it.
+PROCESS_TESTS := ./test/e2e/... ./cmd/volley ./worker/sandbox ./coordinator/internal/provider/ec2 ./test/nemesis/survive ./test/compat $(addprefix ./bench/,. bare checkpoints gpu peers)
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./examples/digits ./examples/images \
-	$(addprefix ./coordinator/,internal/flows internal/jobresults internal/planner internal/reuse state scheduler starttime permit rpccode imageshare) \
+	$(addprefix ./coordinator/,internal/flows internal/jobresults internal/planner internal/provider internal/reuse state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool taskfile) \
-	$(addprefix ./internal/,aws/awsid aws/awspolicy aws/awsstack aws/cloudformation aws/eventbridge cluster/idempotency cluster/spotpolicy data/export data/filelist data/metrichistory data/results data/rows data/table image/imagespec job/binding job/calendar job/definition job/flow job/holidayfile job/jobfile job/outputpaths job/project job/provenance job/stoprule job/tags sys/clock sys/systemd sys/usage text text/jsonscan text/render text/why) \
-	./cmd/internal/doctor ./internal/text/failure ./internal/text/plot ./cmd/internal/query ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
+	$(addprefix ./internal/,aws/awsid aws/awspolicy aws/awsstack aws/cloudformation aws/eventbridge cluster/idempotency cluster/spotpolicy data/destination data/export data/filelist data/metrichistory data/results data/rows data/table data/tablefolder image/imagespec job/binding job/calendar job/definition job/flow job/holidayfile job/jobfile job/outputpaths job/project job/provenance job/stoprule job/tags sys/clock sys/systemd sys/usage text text/jsonscan text/render text/why) \
+	./cmd/internal/doctor ./cmd/internal/pools ./internal/text/failure ./internal/text/plot ./cmd/internal/query ./cmd/internal/ratespec ./coordinator/internal/spacing ./worker/internal/robots
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./test/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
@@ -137,8 +137,9 @@ RERUNS := $(CURDIR)/.bin/reruns
 # Cases of each property test.
 export RAPID_CHECKS ?= 40
 
-# Otherwise each process with the race detector sleeps for a second before it exits.
-export GORACE ?= atexit_sleep_ms=0
+# Otherwise each process with the race detector sleeps for a second before it exits, and has the kernel
+# map new pages for the shadow of every allocation above 64 KiB.
+export GORACE ?= atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
 
 # go-test runs the tests of packages ($1) with flags ($2), after a prefix of the command ($3).
 # A test that fails runs once more by itself, since machines are busy; not after a data race.
@@ -147,10 +148,14 @@ go-test = mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && MAKEFLAGS= $(3) $(GOTE
 	--rerun-fails=1 --rerun-fails-max-failures=8 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race \
 	--rerun-fails-report='$(RERUNS)/$@' --packages "$(1)" -- -vet=off -timeout $(TIMEOUT) $(2)
 
+# How many groups run at once: two, or one for every two cores. The first has a low priority, and takes the CPU
+# time that the next leaves. More would stretch every wait, and clusters and polls use CPU for as long as they wait.
+TEST_GROUPS ?= $(shell cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores > 4 ? cores / 2 : 2)))
+
 .PHONY: test
 test: ## Run all tests once, those of concurrent code under the race detector
 	@rm -rf '$(RERUNS)'; code=0; \
-	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk test-python || code=$$?; \
+	$(MAKE) --no-print-directory -k -j $(TEST_GROUPS) test-serial test-processes test-concurrent test-bulk test-python || code=$$?; \
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
@@ -171,8 +176,8 @@ test-bulk: test-programs playwright ## Run only the tests with much data that te
 	@$(call go-test,$(BULK_PACKAGES),-run '$(BULK_PATTERN)',CGO_ENABLED=0)
 
 .PHONY: race
-race: test-programs ## Run the tests of concurrent code, bulk tests and the commands' scripts too, under the race detector
-	@$(call go-test,./cmd/volley $(CONCURRENT_TESTS),-race -shuffle=on,CGO_ENABLED=1)
+race: test-programs ## Run the tests of concurrent code, bulk tests, the sandbox and the commands' scripts too, under the race detector
+	@$(call go-test,./cmd/volley ./worker/sandbox $(CONCURRENT_TESTS),-race -shuffle=on,CGO_ENABLED=1)
 
 LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
@@ -207,7 +212,12 @@ test-programs: deps $(GOTESTSUM)
 	CGO_ENABLED=0 $(GO) tool -modfile=internal/tools/s3/go.mod -n versitygw >/dev/null
 
 # install-python makes a virtual environment ($1) with the packages of a file ($2), unless it has them.
-install-python = cmp -s $(2) $(1)/installed || { python3 -m venv --clear $(1) && $(1)/bin/pip install --quiet --no-compile -r $(2) && cp $(2) $(1)/installed; }
+# $3 is empty or $(WITHOUT_PIP).
+install-python = cmp -s $(2) $(1)/installed || { python3 -m venv --clear $(3) $(1) && \
+	$(if $(3),python3 -m pip --python $(1)/bin/python,$(1)/bin/pip) install --quiet --no-compile -r $(2) && cp $(2) $(1)/installed; }
+
+# To give an environment its own pip takes longer than most installs. From version 22.3 on, that of python3 can do them.
+WITHOUT_PIP = $(shell python3 -m pip --help 2>/dev/null | grep -q -e '--python <' && echo --without-pip)
 
 # An interpreter that was installed with test.test_concurrent_futures.
 CPYTHON ?= python3
@@ -219,15 +229,15 @@ test-python-futures: .bin/python/volley ## Run CPython's tests of concurrent.fut
 
 .PHONY: aws-clients
 aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
-	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt) || echo 'the tests of the AWS CLI and boto3 are left out'
+	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt,$(WITHOUT_PIP)) || echo 'the tests of the AWS CLI and boto3 are left out'
 
 .PHONY: uv
 uv: ## Install uv for the tests, into .bin
-	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt) || echo 'the test of uv is left out'
+	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt,$(WITHOUT_PIP)) || echo 'the test of uv is left out'
 
 .PHONY: playwright
 playwright: ## Install Playwright for the console's tests, into .bin
-	@$(call install-python,.bin/browser,test/browser/requirements.txt) || echo 'the test in a browser is left out'
+	@$(call install-python,.bin/browser,test/browser/requirements.txt,$(WITHOUT_PIP)) || echo 'the test in a browser is left out'
 
 .PHONY: screenshots
 screenshots: build examples playwright ## Take screenshots of the console into .bin/screenshots, and docs/console.png (Debian)
@@ -240,7 +250,8 @@ screenshots: build examples playwright ## Take screenshots of the console into .
 PYTEST ?=
 
 # pytest runs the tests of python/ in a virtual environment ($1), with flags ($2).
-pytest = cd python && CGO_ENABLED=0 PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/python/volley' \
+# Without bytecode, each task would compile all its modules again.
+pytest = cd python && CGO_ENABLED=0 PYTHONDONTWRITEBYTECODE= PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/python/volley' \
 	'$(CURDIR)/$(1)/bin/python' -m pytest -q $(2) $(PYTEST)
 
 .PHONY: .bin/python/volley
@@ -249,7 +260,7 @@ pytest = cd python && CGO_ENABLED=0 PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BIN
 
 .PHONY: test-python
 test-python: .bin/python/volley ## Run only the tests of the Python package
-	@$(call install-python,.bin/python-tests,python/tests/requirements.txt)
+	@$(call install-python,.bin/python-tests,python/tests/requirements.txt,$(WITHOUT_PIP))
 	$(call pytest,.bin/python-tests)
 
 .PHONY: test-python-long
@@ -276,7 +287,7 @@ CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/b
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
-	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt)
+	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt,$(WITHOUT_PIP))
 	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) python
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
