@@ -58,7 +58,7 @@ func TestDamagedMember(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	// A snapshot every MiB: the files of each start are a 64th of what they would be.
-	often := variant(t, "often", "coordinator/engine.linkedSnapshotBytes=1048576")
+	often := newerProgram(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	defer cancel()
 	c := newThree(ctx, t, map[string]string{"c1": often, "c2": often, "c3": often}, nil)

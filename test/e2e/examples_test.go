@@ -132,7 +132,7 @@ func TestDigits(t *testing.T) {
 	const file = "examples/digits/sweep.yaml"
 	e := newExample(t, "digits", "train")
 	// With fewer epochs: `make demo` runs the file as it is.
-	epochs := sized("4", "15")
+	epochs := sized("6", "15")
 	e.replace(file, `--epochs, "60"`, `--epochs, "`+epochs+`"`)
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 36, Succeeded: 36})
 

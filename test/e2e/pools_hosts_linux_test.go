@@ -86,7 +86,8 @@ func TestPoolsOnHosts(t *testing.T) {
 			u.client(t.Context())
 			create := documentedCommand(t, "pool create "+pool+" "+kind)
 			u.mustRun(strings.Fields(strings.Replace(create, " -- ", u.workerFlags+" --idle 2s -- ", 1))...)
-			u.mustRun("submit", u.write("job.yaml", "array: 1000\nrun: until [ -e "+u.dir+"/go ]; do sleep 0.2; done; echo task {index}\n"))
+			tasks := sized(200, 1000)
+			u.mustRun("submit", u.write("job.yaml", "array: "+strconv.Itoa(tasks)+"\nrun: until [ -e "+u.dir+"/go ]; do sleep 0.2; done; echo task {index}\n"))
 			waittest.Until(t, "two workers", func() bool { return len(strings.Fields(u.mustRun("nodes", "-o", "name"))) >= 2 })
 			waittest.Until(t, "CPUs in use", func() bool {
 				return !strings.Contains(u.mustRun("pool", "show", pool, "-o", "yaml"), "usedCpuMilli: 0")
@@ -107,7 +108,7 @@ func TestPoolsOnHosts(t *testing.T) {
 			u.mustRun("wait", "1")
 			u.awaitNothingLeft(bed.Dir + "/home/.cache")
 			u.wantOutput("task 0", "logs", "1:0")
-			u.wantOutput("task 999", "logs", "1:999")
+			u.wantOutput("task "+strconv.Itoa(tasks-1), "logs", "1:"+strconv.Itoa(tasks-1))
 
 			u = newHostsUser(t, kind, bed.Env)
 			_, on, _ := strings.Cut(documentedCommand(t, "run job.yaml --on "+kind), "--on ")

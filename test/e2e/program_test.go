@@ -3,25 +3,41 @@
 package e2e
 
 import (
+	"context"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 )
 
-// program builds volley with flags of `go build`.
-func program(t *testing.T, flags ...string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "volley")
-	if err := buildtest.Build(t.Context(), path, "cmd/volley", flags...); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
+// A link takes as long as most tests, so tests share these two variants of volley.
+var (
+	// olderProgram reads and writes no newer format of the journal than 6, and speaks an older protocol with
+	// its supervisor.
+	olderProgram = variant("v0.0.1-before", "coordinator/state.ceiling=6", "worker/supervisor.onlyVersion=3")
+	// newerProgram speaks a protocol with its supervisor that volley does not know. As a coordinator it cuts a
+	// snapshot every MiB.
+	newerProgram = variant("v9.0.0", "worker/supervisor.onlyVersion=9", "coordinator/engine.linkedSnapshotBytes=1048576")
+)
 
-// variant links volley under another version, with a setting of the form PACKAGE.VARIABLE=VALUE.
-// Changing a constant instead would compile all that imports its package again.
-func variant(t *testing.T, version, setting string) string {
-	t.Helper()
-	return program(t, "-ldflags=-X main.release="+version+" -X github.com/volley-batch/volley/"+setting)
+// variant returns a function that links volley once under another version, with settings of the form
+// PACKAGE.VARIABLE=VALUE. Changing a constant instead would compile all that imports its package again.
+func variant(version string, settings ...string) func(*testing.T) string {
+	flags := "-ldflags=-X main.release=" + version
+	for _, setting := range settings {
+		flags += " -X github.com/volley-batch/volley/" + setting
+	}
+	link := sync.OnceValues(func() (string, error) {
+		path := filepath.Join(filepath.Dir(volley), "volley-"+version)
+		return path, buildtest.Build(context.Background(), path, "cmd/volley", flags)
+	})
+	return func(t *testing.T) string {
+		t.Helper()
+		path, err := link()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,7 +32,10 @@ func TestSurviveClockSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stepped := program(t, overlay)
+	stepped := filepath.Join(t.TempDir(), "volley")
+	if err := buildtest.Build(t.Context(), stepped, "cmd/volley", overlay); err != nil {
+		t.Fatal(err)
+	}
 	f := newField(bounded(t), t)
 	set := func(name string, by time.Duration) {
 		t.Helper()

@@ -14,7 +14,7 @@ import (
 // there, and the next ones are those of a new supervisor.
 func TestSurviveUpgrade(t *testing.T) {
 	t.Parallel()
-	old := variant(t, "v0.0.1", "worker/supervisor.onlyVersion=3")
+	old := olderProgram(t)
 	f := newField(bounded(t), t, "--worker-reconnect", "30s")
 	install := func(from string) {
 		t.Helper()
@@ -69,7 +69,7 @@ func TestSurviveUpgrade(t *testing.T) {
 // others may have them, and go on with the program that they were started by.
 func TestSurviveDowngrade(t *testing.T) {
 	t.Parallel()
-	next := variant(t, "v9.0.0", "worker/supervisor.onlyVersion=9")
+	next := newerProgram(t)
 	f := newField(bounded(t), t, "--worker-reconnect", "60s")
 	f.coordinator()
 	f.hosts["w1"].program = next

@@ -5,28 +5,14 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/testing/buildtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// buildBefore builds the program as the release before was: it reads and writes no
-// newer format of the journal than 6.
-func buildBefore(t *testing.T) string {
-	t.Helper()
-	before := filepath.Join(t.TempDir(), "volley-before")
-	const flags = "-w -X github.com/volley-batch/volley/coordinator/state.ceiling=6 -X main.release=0.0.1-before"
-	if err := buildtest.Build(t.Context(), before, "cmd/volley", "-ldflags", flags); err != nil {
-		t.Fatal(err)
-	}
-	return before
-}
 
 // TestRollingUpgrade takes three coordinators from one version to the next, back, and
 // on, one after the other, under load, with workers of both. While one of the old
@@ -36,8 +22,8 @@ func buildBefore(t *testing.T) string {
 // and no task runs twice.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	size, seconds := sized[uint64](300, 1500), sized(1, 0.2) // of the array, and of each task
-	before := buildBefore(t)
+	size, seconds := sized[uint64](150, 1500), sized(2, 0.2) // of the array, and of each task
+	before := olderProgram(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
 	programs := map[string]string{"c1": before, "c2": before, "c3": before}
