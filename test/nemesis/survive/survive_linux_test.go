@@ -41,6 +41,9 @@ var (
 	faultRate = 0.02
 )
 
+// A task takes about as long at either size, and rests at least once.
+var trainSteps, trainPause = longtest.Size[uint64](restSteps+1, 50), longtest.Size(80*time.Millisecond, 40*time.Millisecond)
+
 func TestMain(m *testing.M) {
 	netns.Main()
 	for env, do := range map[string]func(string) error{trainEnv: train, relayEnv: relay} {
@@ -211,7 +214,7 @@ func (f *field) testNotices(m *mock) {
 	n := &notices{}
 	n.left.Store(int64(*nNotices))
 	// No attempt is left to charge anything to.
-	stop := f.feed(work{name: "warned", tasks: 16, steps: 50, pause: 40 * time.Millisecond, attempts: 1})
+	stop := f.feed(work{name: "warned", tasks: 16, steps: trainSteps, pause: trainPause, attempts: 1})
 	var lanes sync.WaitGroup
 	for i, w := range f.workers {
 		by := warner(file{f.path("gone", w.Name())})
@@ -261,7 +264,7 @@ func (f *field) reasons(notes []note) {
 func (f *field) testPoints() {
 	p := &points{count: map[string]int{}}
 	p.left.Store(int64(*nPoints))
-	stop := f.feed(work{name: "hurt", tasks: 16, steps: 50, pause: 40 * time.Millisecond, attempts: 100})
+	stop := f.feed(work{name: "hurt", tasks: 16, steps: trainSteps, pause: trainPause, attempts: 100})
 	f.proxy.set(faultRate)
 	begin := clock.Now()
 	if *duration > 0 {
