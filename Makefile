@@ -116,6 +116,7 @@ SERIAL_TESTS := ./coordinator/sim/... ./test/treetest ./sharding ./examples ./ex
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./test/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
+	./worker/spot ./worker/runner ./internal/data/objstore/s3store ./internal/data/objstore/rpcstore ./internal/data/dataset/remote \
 	$$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SERIAL_TESTS))")
 
 # Tests of concurrent packages that count allocations, or repeat with much data what others do
