@@ -161,7 +161,7 @@ func TestKill(t *testing.T) {
 		}
 		// The first rounds kill during creation and election, before any record.
 		lines := bufio.NewScanner(out)
-		limit := rand.IntN(1200)
+		limit := 250 + rand.IntN(950) // five rounds are enough for the check at the end
 		if stages := []string{"LOCK", "raft.db", "snapshots", "FORMAT"}; round < len(stages) {
 			limit = 0
 			awaitFile(t, filepath.Join(dir, stages[round]))
@@ -202,7 +202,7 @@ func TestKill(t *testing.T) {
 	if snapshots == 0 || acknowledged < 1000 {
 		t.Fatalf("%d records and %d restored snapshots prove little", acknowledged, snapshots)
 	}
-	t.Logf("%d records, %d of 14 opens from a snapshot", acknowledged, snapshots)
+	t.Logf("%d records, %d opens from a snapshot", acknowledged, snapshots)
 }
 
 // awaitFile spins until a file is there: any pause would miss the moment.

@@ -177,7 +177,7 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 		// first is a seed that has found it. The others are tried when it does no more.
 		first uint64
 	}{
-		{"double record", sim.BugDoubleRecord, []string{"double record", "invariant: job"}, "", 6},
+		{"double record", sim.BugDoubleRecord, []string{"double record", "invariant: job"}, "", 5},
 		{"acknowledge before durable", sim.BugAckEarly, []string{"was acknowledged and is lost", "and is lost", "not linearizable"}, "", 6},
 		{"grant before commit", sim.BugGrantEarly, []string{"is executed twice under lease", "the fencing token does not grow", "is granted to worker", "is executed again"}, "", 3},
 		{"no fencing", sim.BugUnfenced, []string{"did not hold the index"}, "", 16},
