@@ -411,7 +411,7 @@ bench-checkpoints: ## Compare checkpoints with s5cmd and rclone; writes docs/per
 	@command -v rclone >/dev/null || { [ "$$(id -u)" = 0 ] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends rclone; }
 	@mkdir -p .bench
 	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/s5cmd/go.mod -o .bench/s5cmd github.com/peak/s5cmd/v2
-	CGO_ENABLED=0 $(GO) test -count=1 -timeout 60m -v -run '^TestSpeed$$' ./bench/checkpoints -args -size 2GiB -rounds 5 -files 100000 -task 30 \
+	VOLLEY_TEST_LONG=1 CGO_ENABLED=0 $(GO) test -count=1 -timeout 60m -v -run '^TestSpeed$$' ./bench/checkpoints -args -size 2GiB -rounds 5 -files 100000 -task 30 \
 		-s5cmd $(CURDIR)/.bench/s5cmd -rclone "$$(command -v rclone)" -write $(CURDIR)/docs/performance.md -results $(CURDIR)/bench/results $(CHECKPOINTS)
 
 .PHONY: bench-gpu
@@ -434,7 +434,7 @@ nemesis-limits: ## Limits of a cluster while leaders and workers die (NEMESIS='-
 
 .PHONY: nemesis-checkpoints
 nemesis-checkpoints: ## Machines that go, crashes at every point, no store (NEMESIS='-notices 1000 -points 2000 -away 10m')
-	$(GO) test -count=1 -timeout 120m -v -run '^TestSurvive$$' ./test/nemesis/survive -args -notices 200 -points 400 -away 1m -guard 90s $(NEMESIS)
+	VOLLEY_TEST_LONG=1 $(GO) test -count=1 -timeout 120m -v -run '^TestSurvive$$' ./test/nemesis/survive -args -notices 200 -points 400 -away 1m -guard 90s $(NEMESIS)
 
 # The upgrade from a release is tested too if its volley and volley-worker.service are in .bench/systemd-vm/release.
 .PHONY: systemd-vm
