@@ -3515,7 +3515,9 @@ type ExplainJobResponse struct {
 	// What each pool with a provider does for its waiting tasks. `reason` says it
 	// too. If no node and no pool can run them until somebody changes something,
 	// `tier` is MISCONFIGURED.
-	MachineWaits  []*MachineWait `protobuf:"bytes,280,rep,name=machine_waits,json=machineWaits,proto3" json:"machine_waits,omitempty"`
+	MachineWaits []*MachineWait `protobuf:"bytes,280,rep,name=machine_waits,json=machineWaits,proto3" json:"machine_waits,omitempty"`
+	// As in Job, for the job or the task. `reason` says it too.
+	Waits         []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3616,6 +3618,13 @@ func (x *ExplainJobResponse) GetCause() *RootCause {
 func (x *ExplainJobResponse) GetMachineWaits() []*MachineWait {
 	if x != nil {
 		return x.MachineWaits
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
 	}
 	return nil
 }
@@ -6224,7 +6233,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -6463,7 +6472,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xc8\x03\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xf0\x03\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -6475,7 +6484,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vblock_cause\x18\b \x01(\x0e2\x15.volley.v1.BlockCauseR\n" +
 	"blockCause\x12+\n" +
 	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\x12<\n" +
-	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\"d\n" +
+	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\x12&\n" +
+	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +
@@ -6917,10 +6927,11 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*Label)(nil),                    // 88: volley.v1.Label
 	(*Turn)(nil),                     // 89: volley.v1.Turn
 	(BlockCause)(0),                  // 90: volley.v1.BlockCause
-	(*Resources)(nil),                // 91: volley.v1.Resources
-	(*ImageSupport)(nil),             // 92: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 93: volley.v1.Saving
-	(*MetricSeries)(nil),             // 94: volley.v1.MetricSeries
+	(*Wait)(nil),                     // 91: volley.v1.Wait
+	(*Resources)(nil),                // 92: volley.v1.Resources
+	(*ImageSupport)(nil),             // 93: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 94: volley.v1.Saving
+	(*MetricSeries)(nil),             // 95: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -6972,84 +6983,85 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	90,  // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
 	50,  // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
 	49,  // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	4,   // 49: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 50: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 51: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 52: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 53: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	91,  // 54: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	91,  // 55: volley.v1.Node.used:type_name -> volley.v1.Resources
-	88,  // 56: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 57: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 58: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 59: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	92,  // 60: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 61: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 62: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 63: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 64: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 65: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	91,  // 66: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	93,  // 67: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	94,  // 68: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 69: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 70: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 71: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	77,  // 72: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 73: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	79,  // 74: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	80,  // 75: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	86,  // 76: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 77: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 78: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 79: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 80: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 81: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	76,  // 82: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 83: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 84: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 85: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 86: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 87: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 88: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 89: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 90: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 91: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 92: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 93: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 94: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 95: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 96: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	70,  // 97: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	72,  // 98: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	74,  // 99: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 100: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 101: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 102: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 103: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	78,  // 104: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 105: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 106: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 107: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 108: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 109: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 110: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 111: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 112: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 113: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 114: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 115: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 116: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 117: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 118: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	71,  // 119: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	73,  // 120: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	75,  // 121: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	100, // [100:122] is the sub-list for method output_type
-	78,  // [78:100] is the sub-list for method input_type
-	78,  // [78:78] is the sub-list for extension type_name
-	78,  // [78:78] is the sub-list for extension extendee
-	0,   // [0:78] is the sub-list for field type_name
+	91,  // 49: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	4,   // 50: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 51: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 52: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 53: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 54: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	92,  // 55: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	92,  // 56: volley.v1.Node.used:type_name -> volley.v1.Resources
+	88,  // 57: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 58: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 59: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 60: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	93,  // 61: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 62: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 63: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 64: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 65: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 66: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	92,  // 67: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	94,  // 68: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	95,  // 69: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 70: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 71: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 72: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	77,  // 73: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 74: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	79,  // 75: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	80,  // 76: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	86,  // 77: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 78: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 79: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 80: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 81: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 82: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	76,  // 83: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 84: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 85: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 86: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 87: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 88: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 89: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 90: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 91: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 92: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 93: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 94: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 95: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 96: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 97: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	70,  // 98: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	72,  // 99: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	74,  // 100: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 101: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 102: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 103: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 104: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	78,  // 105: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 106: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 107: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 108: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 109: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 110: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 111: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 112: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 113: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 114: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 115: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 116: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 117: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 118: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 119: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	71,  // 120: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	73,  // 121: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	75,  // 122: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	101, // [101:123] is the sub-list for method output_type
+	79,  // [79:101] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7063,6 +7075,7 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
+	file_volley_v1_wait_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}

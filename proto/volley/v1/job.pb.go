@@ -5100,8 +5100,10 @@ type Job struct {
 	Terminated bool `protobuf:"varint,37,opt,name=terminated,proto3" json:"terminated,omitempty"`
 	// From AwsJob.share_identifier.
 	ShareIdentifier string `protobuf:"bytes,38,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For what tasks wait, most tasks first; at most 8.
+	Waits         []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -5440,6 +5442,13 @@ func (x *Job) GetShareIdentifier() string {
 		return x.ShareIdentifier
 	}
 	return ""
+}
+
+func (x *Job) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
 }
 
 // RecordCounts counts the records of a map.
@@ -6382,7 +6391,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\"\xcb\x11\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xcb\x11\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6759,7 +6768,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xbe\v\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xe6\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6815,7 +6824,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"terminated\x18% \x01(\bR\n" +
 	"terminated\x12)\n" +
-	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\"\xc0\x01\n" +
+	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
+	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -7080,8 +7090,9 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Submitter)(nil),        // 77: volley.v1.Submitter
 	(*Grow)(nil),             // 78: volley.v1.Grow
 	(*ImageWait)(nil),        // 79: volley.v1.ImageWait
-	(*OutputFile)(nil),       // 80: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 81: volley.v1.EarlyStop
+	(*Wait)(nil),             // 80: volley.v1.Wait
+	(*OutputFile)(nil),       // 81: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 82: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7171,19 +7182,20 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	56, // 84: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
 	79, // 85: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
 	71, // 86: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	61, // 87: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 88: volley.v1.Child.state:type_name -> volley.v1.JobState
-	60, // 89: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	80, // 90: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	64, // 91: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	63, // 92: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	81, // 93: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 94: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	95, // [95:95] is the sub-list for method output_type
-	95, // [95:95] is the sub-list for method input_type
-	95, // [95:95] is the sub-list for extension type_name
-	95, // [95:95] is the sub-list for extension extendee
-	0,  // [0:95] is the sub-list for field type_name
+	80, // 87: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	61, // 88: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 89: volley.v1.Child.state:type_name -> volley.v1.JobState
+	60, // 90: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	81, // 91: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	64, // 92: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	63, // 93: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	82, // 94: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 95: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	96, // [96:96] is the sub-list for method output_type
+	96, // [96:96] is the sub-list for method input_type
+	96, // [96:96] is the sub-list for extension type_name
+	96, // [96:96] is the sub-list for extension extendee
+	0,  // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7204,6 +7216,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_submitter_proto_init()
 	file_volley_v1_tag_proto_init()
+	file_volley_v1_wait_proto_init()
 	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),

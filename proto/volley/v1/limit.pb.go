@@ -507,7 +507,10 @@ type LimitInfo struct {
 	// those held now.
 	UsedUp uint64 `protobuf:"varint,18,opt,name=used_up,json=usedUp,proto3" json:"used_up,omitempty"`
 	// Unset: there was none.
-	LastRefusal   *UpstreamRefusal `protobuf:"bytes,395,opt,name=last_refusal,json=lastRefusal,proto3" json:"last_refusal,omitempty"`
+	LastRefusal *UpstreamRefusal `protobuf:"bytes,395,opt,name=last_refusal,json=lastRefusal,proto3" json:"last_refusal,omitempty"`
+	// The keys whose servers have asked for a pause, the longest first; at most
+	// 1000. `key` and `reason` are empty for a caller who may not read the job.
+	PausedKeys    []*Pause `protobuf:"bytes,510,rep,name=paused_keys,json=pausedKeys,proto3" json:"paused_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -671,6 +674,13 @@ func (x *LimitInfo) GetUsedUp() uint64 {
 func (x *LimitInfo) GetLastRefusal() *UpstreamRefusal {
 	if x != nil {
 		return x.LastRefusal
+	}
+	return nil
+}
+
+func (x *LimitInfo) GetPausedKeys() []*Pause {
+	if x != nil {
+		return x.PausedKeys
 	}
 	return nil
 }
@@ -2095,7 +2105,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xa5\x03\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xa5\x03\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -2126,7 +2136,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"spacing_ms\x18\x04 \x01(\x03R\tspacingMs\x12 \n" +
-	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\xd2\x04\n" +
+	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\x86\x05\n" +
 	"\tLimitInfo\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x04R\agranted\x12\x18\n" +
@@ -2150,7 +2160,9 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"spacing_us\x18\x10 \x01(\x03R\tspacingUs\x12+\n" +
 	"\x05today\x18\x11 \x03(\v2\x15.volley.v1.LimitUsageR\x05today\x12\x17\n" +
 	"\aused_up\x18\x12 \x01(\x04R\x06usedUp\x12>\n" +
-	"\flast_refusal\x18\x8b\x03 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\"U\n" +
+	"\flast_refusal\x18\x8b\x03 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\x122\n" +
+	"\vpaused_keys\x18\xfe\x03 \x03(\v2\x10.volley.v1.PauseR\n" +
+	"pausedKeys\"U\n" +
 	"\x0fUpstreamRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -2305,6 +2317,7 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*PermitBlock)(nil),         // 23: volley.v1.PermitBlock
 	(*PermitRefusal)(nil),       // 24: volley.v1.PermitRefusal
 	(*Tag)(nil),                 // 25: volley.v1.Tag
+	(*Pause)(nil),               // 26: volley.v1.Pause
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
@@ -2315,35 +2328,36 @@ var file_volley_v1_limit_proto_depIdxs = []int32{
 	8,  // 5: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
 	7,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
 	6,  // 7: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	3,  // 8: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 9: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 10: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
-	1,  // 11: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	5,  // 12: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	17, // 13: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	18, // 14: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	19, // 15: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	16, // 16: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	4,  // 17: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	3,  // 18: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	21, // 19: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	20, // 20: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	20, // 21: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	23, // 22: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	24, // 23: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	9,  // 24: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	11, // 25: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	13, // 26: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	15, // 27: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	10, // 28: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	12, // 29: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	14, // 30: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	22, // 31: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	28, // [28:32] is the sub-list for method output_type
-	24, // [24:28] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	26, // 8: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
+	3,  // 9: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 10: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 11: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 12: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	5,  // 13: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	17, // 14: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	18, // 15: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	19, // 16: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	16, // 17: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	4,  // 18: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	3,  // 19: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	21, // 20: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	20, // 21: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	20, // 22: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	23, // 23: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	24, // 24: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	9,  // 25: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	11, // 26: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	13, // 27: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	15, // 28: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	10, // 29: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	12, // 30: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	14, // 31: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	22, // 32: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	29, // [29:33] is the sub-list for method output_type
+	25, // [25:29] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2353,6 +2367,7 @@ func file_volley_v1_limit_proto_init() {
 	}
 	file_volley_v1_format_proto_init()
 	file_volley_v1_tag_proto_init()
+	file_volley_v1_wait_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

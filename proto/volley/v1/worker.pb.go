@@ -99,21 +99,24 @@ const (
 	// It asked to be requeued, and has stored a checkpoint since it started. Not
 	// charged.
 	Outcome_OUTCOME_REQUEUED Outcome = 9
+	// Records of it are left that need a paused site. Not charged.
+	Outcome_OUTCOME_POSTPONED Outcome = 10
 )
 
 // Enum value maps for Outcome.
 var (
 	Outcome_name = map[int32]string{
-		0: "OUTCOME_UNSPECIFIED",
-		1: "OUTCOME_FAILED",
-		2: "OUTCOME_NOT_STARTED",
-		3: "OUTCOME_TIMED_OUT",
-		4: "OUTCOME_OUT_OF_MEMORY",
-		5: "OUTCOME_KILLED",
-		6: "OUTCOME_GPU_OUT_OF_MEMORY",
-		7: "OUTCOME_DEVICE_FAILED",
-		8: "OUTCOME_REFUSED",
-		9: "OUTCOME_REQUEUED",
+		0:  "OUTCOME_UNSPECIFIED",
+		1:  "OUTCOME_FAILED",
+		2:  "OUTCOME_NOT_STARTED",
+		3:  "OUTCOME_TIMED_OUT",
+		4:  "OUTCOME_OUT_OF_MEMORY",
+		5:  "OUTCOME_KILLED",
+		6:  "OUTCOME_GPU_OUT_OF_MEMORY",
+		7:  "OUTCOME_DEVICE_FAILED",
+		8:  "OUTCOME_REFUSED",
+		9:  "OUTCOME_REQUEUED",
+		10: "OUTCOME_POSTPONED",
 	}
 	Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED":       0,
@@ -126,6 +129,7 @@ var (
 		"OUTCOME_DEVICE_FAILED":     7,
 		"OUTCOME_REFUSED":           8,
 		"OUTCOME_REQUEUED":          9,
+		"OUTCOME_POSTPONED":         10,
 	}
 )
 
@@ -214,6 +218,11 @@ type ConnectRequest struct {
 	// New values of running tasks: once a second, and at once at a rung. Not
 	// journaled; the first of each task after a Hello is whole.
 	LiveHistories []*HistoryUpdate `protobuf:"bytes,130,rep,name=live_histories,json=liveHistories,proto3" json:"live_histories,omitempty"`
+	// Replaces the tasks of this node that wait. Not journaled; sent after a Hello
+	// if there are some, and when they change.
+	Waits *TaskWaits `protobuf:"bytes,510,opt,name=waits,proto3" json:"waits,omitempty"`
+	// Leases whose waiting tasks lend their CPUs, or no longer do.
+	CpuLoans      []*CpuLoan `protobuf:"bytes,511,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +393,20 @@ func (x *ConnectRequest) GetImages() *NodeImages {
 func (x *ConnectRequest) GetLiveHistories() []*HistoryUpdate {
 	if x != nil {
 		return x.LiveHistories
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetWaits() *TaskWaits {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetCpuLoans() []*CpuLoan {
+	if x != nil {
+		return x.CpuLoans
 	}
 	return nil
 }
@@ -589,6 +612,69 @@ func (x *LeaseUse) GetSlots() uint32 {
 	return 0
 }
 
+// CpuLoan says how many started tasks of a lease leave their CPUs to other work,
+// because of a Wait. They keep their other resources. Each Hello ends the loan.
+type CpuLoan struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	Tasks   uint32                 `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// More tasks of the job would only wait too, so it is to get no more room.
+	HoldsJobBack  bool `protobuf:"varint,3,opt,name=holds_job_back,json=holdsJobBack,proto3" json:"holds_job_back,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CpuLoan) Reset() {
+	*x = CpuLoan{}
+	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CpuLoan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CpuLoan) ProtoMessage() {}
+
+func (x *CpuLoan) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CpuLoan.ProtoReflect.Descriptor instead.
+func (*CpuLoan) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CpuLoan) GetLeaseId() uint64 {
+	if x != nil {
+		return x.LeaseId
+	}
+	return 0
+}
+
+func (x *CpuLoan) GetTasks() uint32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *CpuLoan) GetHoldsJobBack() bool {
+	if x != nil {
+		return x.HoldsJobBack
+	}
+	return false
+}
+
 // Device is one GPU or one MIG instance.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -618,7 +704,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	mi := &file_volley_v1_worker_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +716,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	mi := &file_volley_v1_worker_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +729,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Device) GetUuid() string {
@@ -740,7 +826,7 @@ type DeviceEvent struct {
 
 func (x *DeviceEvent) Reset() {
 	*x = DeviceEvent{}
-	mi := &file_volley_v1_worker_proto_msgTypes[5]
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +838,7 @@ func (x *DeviceEvent) String() string {
 func (*DeviceEvent) ProtoMessage() {}
 
 func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[5]
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +851,7 @@ func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceEvent.ProtoReflect.Descriptor instead.
 func (*DeviceEvent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeviceEvent) GetUuid() string {
@@ -832,7 +918,7 @@ type DeviceSamples struct {
 
 func (x *DeviceSamples) Reset() {
 	*x = DeviceSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +930,7 @@ func (x *DeviceSamples) String() string {
 func (*DeviceSamples) ProtoMessage() {}
 
 func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +943,7 @@ func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSamples.ProtoReflect.Descriptor instead.
 func (*DeviceSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeviceSamples) GetPositions() []uint32 {
@@ -957,7 +1043,7 @@ type IdleTask struct {
 
 func (x *IdleTask) Reset() {
 	*x = IdleTask{}
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1055,7 @@ func (x *IdleTask) String() string {
 func (*IdleTask) ProtoMessage() {}
 
 func (x *IdleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1068,7 @@ func (x *IdleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdleTask.ProtoReflect.Descriptor instead.
 func (*IdleTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *IdleTask) GetLeaseId() uint64 {
@@ -1042,7 +1128,7 @@ type TaskSamples struct {
 
 func (x *TaskSamples) Reset() {
 	*x = TaskSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1140,7 @@ func (x *TaskSamples) String() string {
 func (*TaskSamples) ProtoMessage() {}
 
 func (x *TaskSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1153,7 @@ func (x *TaskSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSamples.ProtoReflect.Descriptor instead.
 func (*TaskSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TaskSamples) GetLeaseId() []uint64 {
@@ -1168,7 +1254,7 @@ type InterimResult struct {
 
 func (x *InterimResult) Reset() {
 	*x = InterimResult{}
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1266,7 @@ func (x *InterimResult) String() string {
 func (*InterimResult) ProtoMessage() {}
 
 func (x *InterimResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1279,7 @@ func (x *InterimResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterimResult.ProtoReflect.Descriptor instead.
 func (*InterimResult) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *InterimResult) GetOutput() string {
@@ -1226,7 +1312,7 @@ type GangReady struct {
 
 func (x *GangReady) Reset() {
 	*x = GangReady{}
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1324,7 @@ func (x *GangReady) String() string {
 func (*GangReady) ProtoMessage() {}
 
 func (x *GangReady) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1337,7 @@ func (x *GangReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangReady.ProtoReflect.Descriptor instead.
 func (*GangReady) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GangReady) GetLeaseId() uint64 {
@@ -1337,7 +1423,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1435,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1448,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Hello) GetNodeId() string {
@@ -1542,7 +1628,7 @@ type HeldLease struct {
 
 func (x *HeldLease) Reset() {
 	*x = HeldLease{}
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1640,7 @@ func (x *HeldLease) String() string {
 func (*HeldLease) ProtoMessage() {}
 
 func (x *HeldLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1653,7 @@ func (x *HeldLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLease.ProtoReflect.Descriptor instead.
 func (*HeldLease) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeldLease) GetLeaseId() uint64 {
@@ -1611,7 +1697,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1709,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1722,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Report) GetSeq() uint64 {
@@ -1727,14 +1813,16 @@ type LeaseReport struct {
 	Records []*RecordReport `protobuf:"bytes,31,rep,name=records,proto3" json:"records,omitempty"`
 	// Histories of tasks that have saved a checkpoint or ended. Applied before
 	// `finished` and `preempted`.
-	Histories     []*HistoryUpdate `protobuf:"bytes,130,rep,name=histories,proto3" json:"histories,omitempty"`
+	Histories []*HistoryUpdate `protobuf:"bytes,130,rep,name=histories,proto3" json:"histories,omitempty"`
+	// The tasks with OUTCOME_POSTPONED, and those of `returned` that need a paused site.
+	Postponed     []*PostponedTasks `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseReport) Reset() {
 	*x = LeaseReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1834,7 @@ func (x *LeaseReport) String() string {
 func (*LeaseReport) ProtoMessage() {}
 
 func (x *LeaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1847,7 @@ func (x *LeaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReport.ProtoReflect.Descriptor instead.
 func (*LeaseReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseReport) GetLeaseId() uint64 {
@@ -1986,6 +2074,13 @@ func (x *LeaseReport) GetHistories() []*HistoryUpdate {
 	return nil
 }
 
+func (x *LeaseReport) GetPostponed() []*PostponedTasks {
+	if x != nil {
+		return x.Postponed
+	}
+	return nil
+}
+
 // RecordReport says which records of a task are done or have failed, since the
 // last report. A record is named by its offset among the records of the task.
 // Where each task has one record, offset k is that of task index + k.
@@ -2006,7 +2101,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2113,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2126,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2117,14 +2212,17 @@ type ConnectResponse struct {
 	RemoveImages []string `protobuf:"bytes,20,rep,name=remove_images,json=removeImages,proto3" json:"remove_images,omitempty"`
 	// For the worker of a launch: whether its node is drained. It then leaves when
 	// it has no tasks. Sent with a welcome, and whenever it changes.
-	Drained       *bool `protobuf:"varint,290,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
+	Drained *bool `protobuf:"varint,290,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
+	// Replaces the earlier list. Sent when it changes, and with a welcome unless
+	// it is empty.
+	Pauses        *Pauses `protobuf:"bytes,510,opt,name=pauses,proto3" json:"pauses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2234,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2247,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2299,6 +2397,13 @@ func (x *ConnectResponse) GetDrained() bool {
 	return false
 }
 
+func (x *ConnectResponse) GetPauses() *Pauses {
+	if x != nil {
+		return x.Pauses
+	}
+	return nil
+}
+
 // Preemption is a preemption notice from an operator rather than the cloud.
 type Preemption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2311,7 +2416,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2428,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2441,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2359,7 +2464,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2476,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2489,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2412,7 +2517,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2529,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2542,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2473,7 +2578,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2590,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2603,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2550,7 +2655,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2667,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2680,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -2616,7 +2721,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2733,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2746,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -2661,7 +2766,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2778,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2791,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -2710,7 +2815,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2827,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2840,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -2784,7 +2889,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2901,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2914,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -2878,7 +2983,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2995,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3008,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -2953,7 +3058,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3070,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3083,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3011,7 +3116,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3023,7 +3128,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3036,7 +3141,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3078,7 +3183,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3195,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3208,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3143,7 +3248,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3260,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3273,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3255,7 +3360,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3372,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3385,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3402,7 +3507,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3519,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3532,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3463,7 +3568,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3580,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3593,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -3574,7 +3679,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3691,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3704,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -3731,7 +3836,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3848,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3861,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -3808,7 +3913,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +3925,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3938,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -3868,7 +3973,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\"\xf6\x06\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -3892,7 +3997,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
 	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
 	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
-	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\"\x1d\n" +
+	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\x12+\n" +
+	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x120\n" +
+	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -3906,7 +4013,11 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"stoppingMs\";\n" +
 	"\bLeaseUse\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
-	"\x05slots\x18\x02 \x01(\rR\x05slots\"\xec\x02\n" +
+	"\x05slots\x18\x02 \x01(\rR\x05slots\"`\n" +
+	"\aCpuLoan\x12\x19\n" +
+	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\rR\x05tasks\x12$\n" +
+	"\x0eholds_job_back\x18\x03 \x01(\bR\fholdsJobBack\"\xec\x02\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -4008,7 +4119,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\x87\b\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xc7\b\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4046,13 +4157,14 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\rsaved_took_ms\x18\x1d \x03(\rR\vsavedTookMs\x12.\n" +
 	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
 	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\x12=\n" +
-	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\"\x98\x01\n" +
+	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\x12>\n" +
+	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xbb\a\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xe7\a\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4081,7 +4193,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\vimage_pulls\x18\x13 \x03(\v2\x14.volley.v1.ImagePullR\n" +
 	"imagePulls\x12#\n" +
 	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\x12\x1e\n" +
-	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01B\n" +
+	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01\x12*\n" +
+	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pausesB\n" +
 	"\n" +
 	"\b_drained\"!\n" +
 	"\n" +
@@ -4215,7 +4328,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\fDeviceHealth\x12\x1d\n" +
 	"\x19DEVICE_HEALTH_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14DEVICE_HEALTH_FAILED\x10\x01\x12\x16\n" +
-	"\x12DEVICE_HEALTH_GONE\x10\x02*\xfa\x01\n" +
+	"\x12DEVICE_HEALTH_GONE\x10\x02*\x91\x02\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x01\x12\x17\n" +
@@ -4226,7 +4339,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x19OUTCOME_GPU_OUT_OF_MEMORY\x10\x06\x12\x19\n" +
 	"\x15OUTCOME_DEVICE_FAILED\x10\a\x12\x13\n" +
 	"\x0fOUTCOME_REFUSED\x10\b\x12\x14\n" +
-	"\x10OUTCOME_REQUEUED\x10\t2U\n" +
+	"\x10OUTCOME_REQUEUED\x10\t\x12\x15\n" +
+	"\x11OUTCOME_POSTPONED\x10\n" +
+	"2U\n" +
 	"\rWorkerService\x12D\n" +
 	"\aConnect\x12\x19.volley.v1.ConnectRequest\x1a\x1a.volley.v1.ConnectResponse(\x010\x012\x96\x01\n" +
 	"\vPeerService\x12;\n" +
@@ -4246,7 +4361,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
 	(Outcome)(0),             // 1: volley.v1.Outcome
@@ -4254,122 +4369,130 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*JobList)(nil),          // 3: volley.v1.JobList
 	(*Machine)(nil),          // 4: volley.v1.Machine
 	(*LeaseUse)(nil),         // 5: volley.v1.LeaseUse
-	(*Device)(nil),           // 6: volley.v1.Device
-	(*DeviceEvent)(nil),      // 7: volley.v1.DeviceEvent
-	(*DeviceSamples)(nil),    // 8: volley.v1.DeviceSamples
-	(*IdleTask)(nil),         // 9: volley.v1.IdleTask
-	(*TaskSamples)(nil),      // 10: volley.v1.TaskSamples
-	(*InterimResult)(nil),    // 11: volley.v1.InterimResult
-	(*GangReady)(nil),        // 12: volley.v1.GangReady
-	(*Hello)(nil),            // 13: volley.v1.Hello
-	(*HeldLease)(nil),        // 14: volley.v1.HeldLease
-	(*Report)(nil),           // 15: volley.v1.Report
-	(*LeaseReport)(nil),      // 16: volley.v1.LeaseReport
-	(*RecordReport)(nil),     // 17: volley.v1.RecordReport
-	(*ConnectResponse)(nil),  // 18: volley.v1.ConnectResponse
-	(*Preemption)(nil),       // 19: volley.v1.Preemption
-	(*Revocations)(nil),      // 20: volley.v1.Revocations
-	(*RevokedName)(nil),      // 21: volley.v1.RevokedName
-	(*GangStart)(nil),        // 22: volley.v1.GangStart
-	(*GangNode)(nil),         // 23: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 24: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 25: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 26: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 27: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 28: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 29: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 30: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 31: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 32: volley.v1.WorkerJob
-	(*Grant)(nil),            // 33: volley.v1.Grant
-	(*Gang)(nil),             // 34: volley.v1.Gang
-	(*Revoke)(nil),           // 35: volley.v1.Revoke
-	(*LogRequest)(nil),       // 36: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 37: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 38: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 39: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 40: volley.v1.DiskShortage
-	(*NodeImages)(nil),       // 41: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),    // 42: volley.v1.HistoryUpdate
-	(*Resources)(nil),        // 43: volley.v1.Resources
-	(*Label)(nil),            // 44: volley.v1.Label
-	(*ImageSupport)(nil),     // 45: volley.v1.ImageSupport
-	(*PermitResponse)(nil),   // 46: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 47: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 48: volley.v1.ImagePull
-	(*EnvVar)(nil),           // 49: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 50: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 51: volley.v1.AddedRecord
-	(LogStream)(0),           // 52: volley.v1.LogStream
-	(*LogQuery)(nil),         // 53: volley.v1.LogQuery
+	(*CpuLoan)(nil),          // 6: volley.v1.CpuLoan
+	(*Device)(nil),           // 7: volley.v1.Device
+	(*DeviceEvent)(nil),      // 8: volley.v1.DeviceEvent
+	(*DeviceSamples)(nil),    // 9: volley.v1.DeviceSamples
+	(*IdleTask)(nil),         // 10: volley.v1.IdleTask
+	(*TaskSamples)(nil),      // 11: volley.v1.TaskSamples
+	(*InterimResult)(nil),    // 12: volley.v1.InterimResult
+	(*GangReady)(nil),        // 13: volley.v1.GangReady
+	(*Hello)(nil),            // 14: volley.v1.Hello
+	(*HeldLease)(nil),        // 15: volley.v1.HeldLease
+	(*Report)(nil),           // 16: volley.v1.Report
+	(*LeaseReport)(nil),      // 17: volley.v1.LeaseReport
+	(*RecordReport)(nil),     // 18: volley.v1.RecordReport
+	(*ConnectResponse)(nil),  // 19: volley.v1.ConnectResponse
+	(*Preemption)(nil),       // 20: volley.v1.Preemption
+	(*Revocations)(nil),      // 21: volley.v1.Revocations
+	(*RevokedName)(nil),      // 22: volley.v1.RevokedName
+	(*GangStart)(nil),        // 23: volley.v1.GangStart
+	(*GangNode)(nil),         // 24: volley.v1.GangNode
+	(*GetBlockRequest)(nil),  // 25: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil), // 26: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),      // 27: volley.v1.ExecRequest
+	(*ExecStart)(nil),        // 28: volley.v1.ExecStart
+	(*ExecResponse)(nil),     // 29: volley.v1.ExecResponse
+	(*ExecEnd)(nil),          // 30: volley.v1.ExecEnd
+	(*GossipSettings)(nil),   // 31: volley.v1.GossipSettings
+	(*Welcome)(nil),          // 32: volley.v1.Welcome
+	(*WorkerJob)(nil),        // 33: volley.v1.WorkerJob
+	(*Grant)(nil),            // 34: volley.v1.Grant
+	(*Gang)(nil),             // 35: volley.v1.Gang
+	(*Revoke)(nil),           // 36: volley.v1.Revoke
+	(*LogRequest)(nil),       // 37: volley.v1.LogRequest
+	(*TaskOutput)(nil),       // 38: volley.v1.TaskOutput
+	(*LogChunk)(nil),         // 39: volley.v1.LogChunk
+	(*PermitRequest)(nil),    // 40: volley.v1.PermitRequest
+	(*DiskShortage)(nil),     // 41: volley.v1.DiskShortage
+	(*NodeImages)(nil),       // 42: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),    // 43: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),        // 44: volley.v1.TaskWaits
+	(*Resources)(nil),        // 45: volley.v1.Resources
+	(*Label)(nil),            // 46: volley.v1.Label
+	(*ImageSupport)(nil),     // 47: volley.v1.ImageSupport
+	(*PostponedTasks)(nil),   // 48: volley.v1.PostponedTasks
+	(*PermitResponse)(nil),   // 49: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 50: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 51: volley.v1.ImagePull
+	(*Pauses)(nil),           // 52: volley.v1.Pauses
+	(*EnvVar)(nil),           // 53: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 54: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 55: volley.v1.AddedRecord
+	(LogStream)(0),           // 56: volley.v1.LogStream
+	(*LogQuery)(nil),         // 57: volley.v1.LogQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
-	13, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
-	15, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	38, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
-	8,  // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
-	7,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
-	12, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
-	10, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	39, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
+	16, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
+	39, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	9,  // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
+	8,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
+	13, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
+	11, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
+	40, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	40, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	41, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	41, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	42, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	0,  // 14: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 15: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	9,  // 16: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	11, // 17: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	22, // 18: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	43, // 19: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	44, // 20: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	14, // 21: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	6,  // 22: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 23: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	45, // 24: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	16, // 25: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	17, // 26: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	42, // 27: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	31, // 28: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	32, // 29: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	33, // 30: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	35, // 31: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	36, // 32: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	30, // 33: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	22, // 34: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	20, // 35: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	46, // 36: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	19, // 37: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 38: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	47, // 39: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	48, // 40: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	21, // 41: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	23, // 42: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	27, // 43: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	49, // 44: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	29, // 45: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	50, // 46: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	49, // 47: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	34, // 48: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	17, // 49: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	51, // 50: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	52, // 51: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	52, // 52: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	53, // 53: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	52, // 54: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 55: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	26, // 56: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	24, // 57: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	18, // 58: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	28, // 59: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	25, // 60: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	58, // [58:61] is the sub-list for method output_type
-	55, // [55:58] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	42, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	43, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	44, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	6,  // 15: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
+	0,  // 16: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 17: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	10, // 18: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	12, // 19: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	23, // 20: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	45, // 21: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	46, // 22: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	15, // 23: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	7,  // 24: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	4,  // 25: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	47, // 26: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	17, // 27: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	18, // 28: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	43, // 29: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	48, // 30: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	32, // 31: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	33, // 32: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	34, // 33: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	36, // 34: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	37, // 35: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	31, // 36: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	23, // 37: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	21, // 38: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	49, // 39: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	20, // 40: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 41: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	50, // 42: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	51, // 43: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	52, // 44: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	22, // 45: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	24, // 46: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	28, // 47: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	53, // 48: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	30, // 49: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	54, // 50: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	53, // 51: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	35, // 52: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	18, // 53: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	55, // 54: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	56, // 55: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	56, // 56: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	57, // 57: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	56, // 58: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 59: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	27, // 60: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	25, // 61: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	19, // 62: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	29, // 63: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	26, // 64: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	62, // [62:65] is the sub-list for method output_type
+	59, // [59:62] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4384,15 +4507,16 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
-	file_volley_v1_worker_proto_msgTypes[9].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[16].OneofWrappers = []any{}
+	file_volley_v1_wait_proto_init()
+	file_volley_v1_worker_proto_msgTypes[10].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -118,6 +118,7 @@ type Entry struct {
 	//	*Entry_LimitDelete
 	//	*Entry_LimitReserve
 	//	*Entry_LeaseUses
+	//	*Entry_ResumePostponed
 	//	*Entry_WorkerMachine
 	//	*Entry_StoreOutputs
 	//	*Entry_StoreRows
@@ -459,6 +460,15 @@ func (x *Entry) GetLeaseUses() *LeaseUses {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_LeaseUses); ok {
 			return x.LeaseUses
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetResumePostponed() *ResumePostponed {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ResumePostponed); ok {
+			return x.ResumePostponed
 		}
 	}
 	return nil
@@ -831,6 +841,10 @@ type Entry_LeaseUses struct {
 	LeaseUses *LeaseUses `protobuf:"bytes,35,opt,name=lease_uses,json=leaseUses,proto3,oneof"`
 }
 
+type Entry_ResumePostponed struct {
+	ResumePostponed *ResumePostponed `protobuf:"bytes,510,opt,name=resume_postponed,json=resumePostponed,proto3,oneof"`
+}
+
 type Entry_WorkerMachine struct {
 	WorkerMachine *WorkerMachine `protobuf:"bytes,37,opt,name=worker_machine,json=workerMachine,proto3,oneof"`
 }
@@ -1007,6 +1021,8 @@ func (*Entry_LimitDelete) isEntry_Op() {}
 func (*Entry_LimitReserve) isEntry_Op() {}
 
 func (*Entry_LeaseUses) isEntry_Op() {}
+
+func (*Entry_ResumePostponed) isEntry_Op() {}
 
 func (*Entry_WorkerMachine) isEntry_Op() {}
 
@@ -3558,6 +3574,7 @@ type LeaseUses struct {
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Session       uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
 	Leases        []*v1.LeaseUse         `protobuf:"bytes,4,rep,name=leases,proto3" json:"leases,omitempty"`
+	CpuLoans      []*v1.CpuLoan          `protobuf:"bytes,510,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3620,6 +3637,67 @@ func (x *LeaseUses) GetLeases() []*v1.LeaseUse {
 	return nil
 }
 
+func (x *LeaseUses) GetCpuLoans() []*v1.CpuLoan {
+	if x != nil {
+		return x.CpuLoans
+	}
+	return nil
+}
+
+// ResumePostponed makes the tasks of a job runnable whose pauses have ended.
+type ResumePostponed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Only `limit` and `key` count.
+	Pauses        []*v1.Pause `protobuf:"bytes,2,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePostponed) Reset() {
+	*x = ResumePostponed{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePostponed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePostponed) ProtoMessage() {}
+
+func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePostponed.ProtoReflect.Descriptor instead.
+func (*ResumePostponed) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *ResumePostponed) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *ResumePostponed) GetPauses() []*v1.Pause {
+	if x != nil {
+		return x.Pauses
+	}
+	return nil
+}
+
 // TakeBack asks a worker to return unstarted tasks of a lease.
 type TakeBack struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -3632,7 +3710,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3722,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3735,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -3687,7 +3765,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3777,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3790,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -3771,7 +3849,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3861,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3874,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4255,7 +4333,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4267,7 +4345,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4280,7 +4358,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4335,7 +4413,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4425,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4438,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4440,7 +4518,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4530,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4543,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4573,7 +4651,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4585,7 +4663,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4598,7 +4676,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -4681,7 +4759,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4771,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4784,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -4760,7 +4838,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4850,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +4863,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -4806,7 +4884,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +4896,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +4909,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -4869,7 +4947,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4881,7 +4959,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4894,7 +4972,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5010,13 +5088,14 @@ type SnapshotJob struct {
 	Preempted     uint64                 `protobuf:"varint,50,opt,name=preempted,proto3" json:"preempted,omitempty"`
 	PreemptedFor  uint64                 `protobuf:"varint,51,opt,name=preempted_for,json=preemptedFor,proto3" json:"preempted_for,omitempty"`
 	OtherReasons  *SnapshotCancelReasons `protobuf:"bytes,52,opt,name=other_reasons,json=otherReasons,proto3" json:"other_reasons,omitempty"`
+	Postponed     []*v1.PostponedTasks   `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5028,7 +5107,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5120,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5422,6 +5501,13 @@ func (x *SnapshotJob) GetOtherReasons() *SnapshotCancelReasons {
 	return nil
 }
 
+func (x *SnapshotJob) GetPostponed() []*v1.PostponedTasks {
+	if x != nil {
+		return x.Postponed
+	}
+	return nil
+}
+
 // SnapshotCancelReasons has the reasons of tasks that are not the job's
 // cancel_reason: see Cancel.keep_reasons.
 type SnapshotCancelReasons struct {
@@ -5439,7 +5525,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5537,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5550,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5519,7 +5605,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5531,7 +5617,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5544,7 +5630,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -5636,7 +5722,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5648,7 +5734,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5661,7 +5747,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -5789,7 +5875,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +5887,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +5900,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -5902,7 +5988,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5914,7 +6000,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5927,7 +6013,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6024,7 +6110,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6036,7 +6122,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6049,7 +6135,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6090,14 +6176,17 @@ type SnapshotLease struct {
 	// The one with the smallest number has the slot.
 	Slot uint64 `protobuf:"varint,30,opt,name=slot,proto3" json:"slot,omitempty"`
 	// As in Grant.
-	Pool          string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
+	Pool string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
+	// As in CpuLoan. Not set: no task of it has ever lent its CPU.
+	Lending       *uint32 `protobuf:"varint,510,opt,name=lending,proto3,oneof" json:"lending,omitempty"`
+	HoldsJobBack  bool    `protobuf:"varint,511,opt,name=holds_job_back,json=holdsJobBack,proto3" json:"holds_job_back,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6198,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6211,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6237,6 +6326,20 @@ func (x *SnapshotLease) GetPool() string {
 	return ""
 }
 
+func (x *SnapshotLease) GetLending() uint32 {
+	if x != nil && x.Lending != nil {
+		return *x.Lending
+	}
+	return 0
+}
+
+func (x *SnapshotLease) GetHoldsJobBack() bool {
+	if x != nil {
+		return x.HoldsJobBack
+	}
+	return false
+}
+
 // SnapshotHalt is why tasks of a lease were told to stop although their user
 // wants them to continue.
 type SnapshotHalt struct {
@@ -6256,7 +6359,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6268,7 +6371,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6281,7 +6384,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6329,7 +6432,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6341,7 +6444,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6354,7 +6457,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6374,7 +6477,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6386,7 +6489,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6399,7 +6502,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6413,10 +6516,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x9d\x1d\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xf5\x1d\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6458,7 +6561,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\flimit_delete\x18! \x01(\v2\x1e.volley.journal.v1.LimitDeleteH\x00R\vlimitDelete\x12F\n" +
 	"\rlimit_reserve\x18\" \x01(\v2\x1f.volley.journal.v1.LimitReserveH\x00R\flimitReserve\x12=\n" +
 	"\n" +
-	"lease_uses\x18# \x01(\v2\x1c.volley.journal.v1.LeaseUsesH\x00R\tleaseUses\x12I\n" +
+	"lease_uses\x18# \x01(\v2\x1c.volley.journal.v1.LeaseUsesH\x00R\tleaseUses\x12V\n" +
+	"\x10resume_postponed\x18\xfe\x03 \x01(\v2\".volley.journal.v1.ResumePostponedB\x04\x80\xd3\x18\tH\x00R\x0fresumePostponed\x12I\n" +
 	"\x0eworker_machine\x18% \x01(\v2 .volley.journal.v1.WorkerMachineH\x00R\rworkerMachine\x12L\n" +
 	"\rstore_outputs\x18& \x01(\v2\x1f.volley.journal.v1.StoreOutputsB\x04\x80\xd3\x18\aH\x00R\fstoreOutputs\x12C\n" +
 	"\n" +
@@ -6691,12 +6795,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x03(\x03R\x02at\x12\x16\n" +
 	"\x06amount\x18\x05 \x03(\x04R\x06amount\x12\x16\n" +
 	"\x06period\x18\x06 \x01(\x03R\x06period\x12\x14\n" +
-	"\x05spent\x18\a \x01(\x04R\x05spent\"\x81\x01\n" +
+	"\x05spent\x18\a \x01(\x04R\x05spent\"\xb9\x01\n" +
 	"\tLeaseUses\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12+\n" +
-	"\x06leases\x18\x04 \x03(\v2\x13.volley.v1.LeaseUseR\x06leases\"9\n" +
+	"\x06leases\x18\x04 \x03(\v2\x13.volley.v1.LeaseUseR\x06leases\x126\n" +
+	"\tcpu_loans\x18\xfe\x03 \x03(\v2\x12.volley.v1.CpuLoanB\x04\x80\xd3\x18\tR\bcpuLoans\"M\n" +
+	"\x0fResumePostponed\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12(\n" +
+	"\x06pauses\x18\x02 \x03(\v2\x10.volley.v1.PauseR\x06pauses\"9\n" +
 	"\bTakeBack\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
@@ -6798,7 +6906,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xbd\x0e\n" +
+	"\f_deadline_ms\"\xfd\x0e\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -6864,7 +6972,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fcancelled_by\x181 \x01(\tB\x04\x80\xd3\x18\aR\vcancelledBy\x12\"\n" +
 	"\tpreempted\x182 \x01(\x04B\x04\x80\xd3\x18\aR\tpreempted\x12)\n" +
 	"\rpreempted_for\x183 \x01(\x04B\x04\x80\xd3\x18\aR\fpreemptedFor\x12S\n" +
-	"\rother_reasons\x184 \x01(\v2(.volley.journal.v1.SnapshotCancelReasonsB\x04\x80\xd3\x18\aR\fotherReasons\"\x95\x01\n" +
+	"\rother_reasons\x184 \x01(\v2(.volley.journal.v1.SnapshotCancelReasonsB\x04\x80\xd3\x18\aR\fotherReasons\x12>\n" +
+	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\"\x95\x01\n" +
 	"\x15SnapshotCancelReasons\x12\x1a\n" +
 	"\x05tasks\x18\x01 \x03(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1e\n" +
 	"\areasons\x18\x02 \x03(\tB\x04\x80\xd3\x18\aR\areasons\x12\x1a\n" +
@@ -6928,7 +7037,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\ftask_metrics\x18\x82\x01 \x03(\v2&.volley.journal.v1.SnapshotTaskMetricsB\x04\x80\xd3\x18\bR\vtaskMetrics\"G\n" +
 	"\x0fSnapshotHistory\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\fR\arecords\"\xcf\x03\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\"\xae\x04\n" +
 	"\rSnapshotLease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x16\n" +
@@ -6947,7 +7056,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04halt\x18\r \x01(\v2\x1f.volley.journal.v1.SnapshotHaltR\x04halt\x12\x14\n" +
 	"\x05spare\x18\x0e \x01(\x04R\x05spare\x12\x18\n" +
 	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\x12\x18\n" +
-	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"\xb0\x01\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\x12$\n" +
+	"\alending\x18\xfe\x03 \x01(\rB\x04\x80\xd3\x18\tH\x00R\alending\x88\x01\x01\x12+\n" +
+	"\x0eholds_job_back\x18\xff\x03 \x01(\bB\x04\x80\xd3\x18\tR\fholdsJobBackB\n" +
+	"\n" +
+	"\b_lending\"\xb0\x01\n" +
 	"\fSnapshotHalt\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\rR\x05cause\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
@@ -6971,7 +7084,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
@@ -7010,86 +7123,90 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*LimitLedger)(nil),           // 34: volley.journal.v1.LimitLedger
 	(*RateLedger)(nil),            // 35: volley.journal.v1.RateLedger
 	(*LeaseUses)(nil),             // 36: volley.journal.v1.LeaseUses
-	(*TakeBack)(nil),              // 37: volley.journal.v1.TakeBack
-	(*Purge)(nil),                 // 38: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 39: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 40: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 41: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 42: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 43: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 44: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 45: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 46: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 47: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 48: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 49: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 50: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 51: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 52: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 53: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 54: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 55: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 56: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 57: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 58: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 59: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 60: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 61: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 62: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 63: volley.v1.Image
-	(*v1.Share)(nil),              // 64: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 65: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 66: volley.v1.Quota
-	(*v1.Subject)(nil),            // 67: volley.v1.Subject
-	(*KeepRoom)(nil),              // 68: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 69: volley.v1.Definition
-	(*v1.Pool)(nil),               // 70: volley.v1.Pool
-	(*v1.Launch)(nil),             // 71: volley.v1.Launch
-	(*LaunchChange)(nil),          // 72: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 73: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 74: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 75: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 76: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 77: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 78: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 79: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 80: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 81: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 82: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 83: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 84: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 85: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 86: volley.v1.Hello
-	(*v1.Report)(nil),             // 87: volley.v1.Report
-	(*v1.Machine)(nil),            // 88: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 89: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 90: volley.v1.Queue
-	(*v1.Limit)(nil),              // 91: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 92: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 93: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 94: volley.v1.LeaseUse
-	(*Outbox)(nil),                // 95: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 96: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 97: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 98: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 99: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 100: volley.v1.Device
-	(*SnapshotGrowth)(nil),        // 101: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 102: volley.journal.v1.SnapshotTaskMetrics
+	(*ResumePostponed)(nil),       // 37: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 38: volley.journal.v1.TakeBack
+	(*Purge)(nil),                 // 39: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 40: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 41: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 42: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 43: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 44: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 45: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 46: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 47: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 48: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 49: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 50: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 51: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 52: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 53: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 54: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 55: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 56: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 57: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 58: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 59: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 60: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 61: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 62: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 63: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 64: volley.v1.Image
+	(*v1.Share)(nil),              // 65: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 66: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 67: volley.v1.Quota
+	(*v1.Subject)(nil),            // 68: volley.v1.Subject
+	(*KeepRoom)(nil),              // 69: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 70: volley.v1.Definition
+	(*v1.Pool)(nil),               // 71: volley.v1.Pool
+	(*v1.Launch)(nil),             // 72: volley.v1.Launch
+	(*LaunchChange)(nil),          // 73: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 74: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 75: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 76: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 77: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 78: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 79: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 80: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 81: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 82: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 83: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 84: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 85: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 86: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 87: volley.v1.Hello
+	(*v1.Report)(nil),             // 88: volley.v1.Report
+	(*v1.Machine)(nil),            // 89: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 90: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 91: volley.v1.Queue
+	(*v1.Limit)(nil),              // 92: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 93: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 94: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 95: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 96: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 97: volley.v1.Pause
+	(*Outbox)(nil),                // 98: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 99: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 100: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 101: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 102: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 103: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 104: volley.v1.PostponedTasks
+	(*SnapshotGrowth)(nil),        // 105: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 106: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	59,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	60,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	10,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	11,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	12,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	13,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	20,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	37,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	38,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	38,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	39,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
 	14,  // 12: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	4,   // 13: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
 	16,  // 14: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
@@ -7101,112 +7218,116 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	23,  // 20: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	25,  // 21: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	26,  // 22: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	60,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	61,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	61,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	62,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	27,  // 25: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	28,  // 26: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	29,  // 27: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
 	30,  // 28: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
 	31,  // 29: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
 	36,  // 30: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	15,  // 31: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 32: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 33: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	62,  // 34: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	63,  // 35: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	58,  // 36: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	64,  // 37: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	65,  // 38: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	66,  // 39: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	67,  // 40: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	68,  // 41: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	69,  // 42: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	70,  // 43: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	71,  // 44: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	72,  // 45: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	73,  // 46: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	74,  // 47: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	75,  // 48: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	76,  // 49: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	77,  // 50: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	78,  // 51: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	79,  // 52: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	79,  // 53: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	80,  // 54: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	81,  // 55: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 56: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 57: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	82,  // 58: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	83,  // 59: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	75,  // 60: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	84,  // 61: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	85,  // 62: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	82,  // 63: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	86,  // 64: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	87,  // 65: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	88,  // 66: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	89,  // 67: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 68: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	90,  // 69: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	91,  // 70: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	34,  // 71: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 72: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	92,  // 73: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	33,  // 74: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	93,  // 75: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	35,  // 76: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	94,  // 77: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	41,  // 78: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	42,  // 79: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	48,  // 80: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	53,  // 81: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	55,  // 82: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	57,  // 83: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	45,  // 84: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	46,  // 85: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	43,  // 86: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	95,  // 87: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	96,  // 88: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	63,  // 89: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	64,  // 90: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	65,  // 91: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	66,  // 92: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	40,  // 93: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	97,  // 94: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	69,  // 95: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	70,  // 96: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	98,  // 97: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	74,  // 98: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	76,  // 99: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	77,  // 100: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	78,  // 101: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	79,  // 102: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	99,  // 103: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	86,  // 104: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	47,  // 105: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	44,  // 106: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	100, // 107: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	90,  // 108: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	91,  // 109: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	34,  // 110: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 111: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	81,  // 112: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 113: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	51,  // 114: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	82,  // 115: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	52,  // 116: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	50,  // 117: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	49,  // 118: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	101, // 119: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	54,  // 120: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	102, // 121: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	56,  // 122: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	56,  // 123: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	124, // [124:124] is the sub-list for method output_type
-	124, // [124:124] is the sub-list for method input_type
-	124, // [124:124] is the sub-list for extension type_name
-	124, // [124:124] is the sub-list for extension extendee
-	0,   // [0:124] is the sub-list for field type_name
+	37,  // 31: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	15,  // 32: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 33: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 34: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	63,  // 35: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	64,  // 36: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	59,  // 37: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	65,  // 38: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	66,  // 39: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	67,  // 40: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	68,  // 41: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	69,  // 42: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	70,  // 43: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	71,  // 44: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	72,  // 45: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	73,  // 46: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	74,  // 47: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	75,  // 48: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	76,  // 49: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	77,  // 50: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	78,  // 51: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	79,  // 52: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	80,  // 53: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	80,  // 54: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	81,  // 55: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	82,  // 56: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 57: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 58: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	83,  // 59: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	84,  // 60: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	76,  // 61: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	85,  // 62: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	86,  // 63: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	83,  // 64: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	87,  // 65: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	88,  // 66: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	89,  // 67: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	90,  // 68: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 69: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	91,  // 70: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	92,  // 71: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	34,  // 72: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 73: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	93,  // 74: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	33,  // 75: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	94,  // 76: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	35,  // 77: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	95,  // 78: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	96,  // 79: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	97,  // 80: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	42,  // 81: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	43,  // 82: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	49,  // 83: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	54,  // 84: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	56,  // 85: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	58,  // 86: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	46,  // 87: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	47,  // 88: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	44,  // 89: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	98,  // 90: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	99,  // 91: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	64,  // 92: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	65,  // 93: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	66,  // 94: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	67,  // 95: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	41,  // 96: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	100, // 97: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	70,  // 98: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	71,  // 99: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	101, // 100: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	75,  // 101: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	77,  // 102: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	78,  // 103: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	79,  // 104: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	80,  // 105: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	102, // 106: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	87,  // 107: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	48,  // 108: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	45,  // 109: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	103, // 110: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	91,  // 111: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	92,  // 112: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	34,  // 113: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 114: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	82,  // 115: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 116: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	52,  // 117: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	83,  // 118: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	53,  // 119: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	51,  // 120: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	50,  // 121: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	104, // 122: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	105, // 123: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	55,  // 124: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	106, // 125: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	57,  // 126: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	57,  // 127: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	128, // [128:128] is the sub-list for method output_type
+	128, // [128:128] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7253,6 +7374,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_LimitDelete)(nil),
 		(*Entry_LimitReserve)(nil),
 		(*Entry_LeaseUses)(nil),
+		(*Entry_ResumePostponed)(nil),
 		(*Entry_WorkerMachine)(nil),
 		(*Entry_StoreOutputs)(nil),
 		(*Entry_StoreRows)(nil),
@@ -7286,7 +7408,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[39].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[40].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7316,14 +7438,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[47].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[48].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
