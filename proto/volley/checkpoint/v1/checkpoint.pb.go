@@ -305,7 +305,11 @@ type Manifest struct {
 	// Sorted by path, folders before their content.
 	Files []*File `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
 	// Set: this is one rank's part of a checkpoint of a multi-node job.
-	Share         *Share `protobuf:"bytes,4,opt,name=share,proto3" json:"share,omitempty"`
+	Share *Share `protobuf:"bytes,4,opt,name=share,proto3" json:"share,omitempty"`
+	// The task's declared outputs, with paths below the directory in which it
+	// starts; folders come before their content. In a checkpoint of a multi-node
+	// job each path begins with its rank. A Commit does not count them.
+	Outputs       []*File `protobuf:"bytes,5,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +368,13 @@ func (x *Manifest) GetFiles() []*File {
 func (x *Manifest) GetShare() *Share {
 	if x != nil {
 		return x.Share
+	}
+	return nil
+}
+
+func (x *Manifest) GetOutputs() []*File {
+	if x != nil {
+		return x.Outputs
 	}
 	return nil
 }
@@ -499,8 +510,11 @@ type File struct {
 	Target []byte `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
 	// A large file consists of successive whole blocks, starting at this one. A
 	// small file lies within one block, at an offset.
-	Block         uint32 `protobuf:"varint,6,opt,name=block,proto3" json:"block,omitempty"`
-	Offset        uint32 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
+	Block  uint32 `protobuf:"varint,6,opt,name=block,proto3" json:"block,omitempty"`
+	Offset uint32 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Of an output: the CRC-32 of its first and last 4 KiB, which tells whether a
+	// longer file is this one with more appended.
+	EdgeSum       uint32 `protobuf:"fixed32,8,opt,name=edge_sum,json=edgeSum,proto3" json:"edge_sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,6 +594,13 @@ func (x *File) GetBlock() uint32 {
 func (x *File) GetOffset() uint32 {
 	if x != nil {
 		return x.Offset
+	}
+	return 0
+}
+
+func (x *File) GetEdgeSum() uint32 {
+	if x != nil {
+		return x.EdgeSum
 	}
 	return 0
 }
@@ -723,12 +744,13 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\a\n" +
-	"\x05_step\"\xbe\x01\n" +
+	"\x05_step\"\xf4\x01\n" +
 	"\bManifest\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x123\n" +
 	"\x06blocks\x18\x02 \x03(\v2\x1b.volley.checkpoint.v1.BlockR\x06blocks\x120\n" +
 	"\x05files\x18\x03 \x03(\v2\x1a.volley.checkpoint.v1.FileR\x05files\x121\n" +
-	"\x05share\x18\x04 \x01(\v2\x1b.volley.checkpoint.v1.ShareR\x05share\"U\n" +
+	"\x05share\x18\x04 \x01(\v2\x1b.volley.checkpoint.v1.ShareR\x05share\x124\n" +
+	"\aoutputs\x18\x05 \x03(\v2\x1a.volley.checkpoint.v1.FileR\aoutputs\"U\n" +
 	"\x05Share\x124\n" +
 	"\x06commit\x18\x01 \x01(\v2\x1c.volley.checkpoint.v1.CommitR\x06commit\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\tR\x06failed\"S\n" +
@@ -737,7 +759,7 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\rR\x04size\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
-	"generation\"\xa9\x01\n" +
+	"generation\"\xc4\x01\n" +
 	"\x04File\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1f\n" +
@@ -746,7 +768,8 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x16\n" +
 	"\x06target\x18\x05 \x01(\fR\x06target\x12\x14\n" +
 	"\x05block\x18\x06 \x01(\rR\x05block\x12\x16\n" +
-	"\x06offset\x18\a \x01(\rR\x06offset\"I\n" +
+	"\x06offset\x18\a \x01(\rR\x06offset\x12\x19\n" +
+	"\bedge_sum\x18\b \x01(\aR\aedgeSum\"I\n" +
 	"\tCondemned\x12<\n" +
 	"\tsentences\x18\x01 \x03(\v2\x1e.volley.checkpoint.v1.SentenceR\tsentences\"w\n" +
 	"\bSentence\x12\x17\n" +
@@ -781,20 +804,21 @@ var file_volley_checkpoint_v1_checkpoint_proto_goTypes = []any{
 	nil,               // 9: volley.checkpoint.v1.Note.MetricsEntry
 }
 var file_volley_checkpoint_v1_checkpoint_proto_depIdxs = []int32{
-	1, // 0: volley.checkpoint.v1.Head.commits:type_name -> volley.checkpoint.v1.Commit
-	2, // 1: volley.checkpoint.v1.Commit.note:type_name -> volley.checkpoint.v1.Note
-	9, // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
-	5, // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
-	6, // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
-	4, // 5: volley.checkpoint.v1.Manifest.share:type_name -> volley.checkpoint.v1.Share
-	1, // 6: volley.checkpoint.v1.Share.commit:type_name -> volley.checkpoint.v1.Commit
-	8, // 7: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
-	5, // 8: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	1,  // 0: volley.checkpoint.v1.Head.commits:type_name -> volley.checkpoint.v1.Commit
+	2,  // 1: volley.checkpoint.v1.Commit.note:type_name -> volley.checkpoint.v1.Note
+	9,  // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
+	5,  // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
+	6,  // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
+	4,  // 5: volley.checkpoint.v1.Manifest.share:type_name -> volley.checkpoint.v1.Share
+	6,  // 6: volley.checkpoint.v1.Manifest.outputs:type_name -> volley.checkpoint.v1.File
+	1,  // 7: volley.checkpoint.v1.Share.commit:type_name -> volley.checkpoint.v1.Commit
+	8,  // 8: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
+	5,  // 9: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_volley_checkpoint_v1_checkpoint_proto_init() }
