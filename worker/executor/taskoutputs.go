@@ -60,7 +60,7 @@ func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
 		return nil
 	}
 	o := &taskOutputs{slot: s, task: t, templates: s.prep.outputs}
-	o.saver = outputfiles.Saver{Put: s.p.cfg.Agent.PutOutput, Stopped: t.Stopped(), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
+	o.saver = outputfiles.Saver{Put: s.p.cfg.Agent.PutOutput, Stopped: t.Stopped(), Grace: Grace(t.Spec), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
 	o.ctx, o.cancel = context.WithCancel(t.job.withCredentials(s.p.outputsCtx))
 	go o.cancelAfterStop(Grace(t.Spec))
 	return o
@@ -148,6 +148,9 @@ func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
 	}
 	o.addProcess(c, nil)
 	o.saver.SkipMissing = c.task.StoppedEarly.Load()
+	if o.saver.SkipMissing {
+		o.saver.Grace = 0 // the stop is its ordinary end
+	}
 	paths, err := o.pathsOfTask(c)
 	if err == nil {
 		o.files, err = o.saver.Save(o.ctx, o.dirs[len(o.dirs)-1].Dir, paths)

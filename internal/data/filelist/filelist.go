@@ -20,6 +20,9 @@ const (
 	MaxBytes = 768 << 10
 )
 
+// MaxFileSize is the size in bytes of the largest output that a coordinator stores.
+const MaxFileSize = 256 << 30
+
 const (
 	listStart = "\x1e"
 	listEnd   = "\n\n"

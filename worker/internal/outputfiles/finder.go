@@ -5,6 +5,7 @@ package outputfiles
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 var errTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of %d KiB: pack them into an archive", filelist.MaxFiles, filelist.MaxBytes>>10)
@@ -20,7 +22,7 @@ var errTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of 
 // finder collects the regular files that the outputs of one result name.
 type finder struct {
 	root        tree
-	files       map[string]bool
+	files       map[string]fs.FileInfo
 	warn        func(string)
 	skipMissing bool
 }
@@ -42,7 +44,7 @@ func (f *finder) addName(name outputpaths.Name) error {
 	case info.IsDir():
 		return f.addFolder(name.Path)
 	}
-	return f.addFile(name.Path)
+	return f.addFile(name.Path, info)
 }
 
 // addMatches adds what the elements of a glob match below dir. As in a shell, wildcards match no leading dot.
@@ -55,17 +57,19 @@ func (f *finder) addMatches(dir string, glob []string) error {
 		return f.addMatches(path.Join(dir, element), rest)
 	}
 	crossesFolders := element == "**" && len(rest) > 0
-	entries, err := f.readDir(dir)
-	if err == nil && crossesFolders {
-		err, rest = f.addMatches(dir, rest), glob
-	}
-	for _, e := range entries {
-		matches, _ := path.Match(element, e.Name()) // outputpaths has checked it
-		if err == nil && matches && (e.Name()[0] != '.' || element[0] == '.') && (e.IsDir() || len(rest) == 0 || !crossesFolders && f.isFolder(path.Join(dir, e.Name()))) {
-			err = f.addMatches(path.Join(dir, e.Name()), rest)
+	if crossesFolders {
+		if err := f.addMatches(dir, rest); err != nil {
+			return err
 		}
+		rest = glob
 	}
-	return err
+	return f.eachEntry(dir, func(e fs.DirEntry) error {
+		matches, _ := path.Match(element, e.Name()) // outputpaths has checked it
+		if matches && (e.Name()[0] != '.' || element[0] == '.') && (e.IsDir() || len(rest) == 0 || !crossesFolders && f.isFolder(path.Join(dir, e.Name()))) {
+			return f.addMatches(path.Join(dir, e.Name()), rest)
+		}
+		return nil
+	})
 }
 
 func (f *finder) isFolder(name string) bool {
@@ -74,13 +78,7 @@ func (f *finder) isFolder(name string) bool {
 }
 
 func (f *finder) addFolder(dir string) error {
-	entries, err := f.readDir(dir)
-	for _, e := range entries {
-		if err == nil {
-			err = f.addFound(path.Join(dir, e.Name()))
-		}
-	}
-	return err
+	return f.eachEntry(dir, func(e fs.DirEntry) error { return f.addFound(path.Join(dir, e.Name())) })
 }
 
 // addFound adds a file or folder that was not named by itself, if it exists.
@@ -93,30 +91,51 @@ func (f *finder) addFound(name string) error {
 		return f.addFolder(name)
 	}
 	if target, err := f.root.Stat(name); err == nil && target.Mode().IsRegular() {
-		return f.addFile(name)
+		return f.addFile(name, target)
 	}
 	f.warn(fmt.Sprintf("%q is left out of the outputs: it is neither a file nor a link to one in the task's directory", name))
 	return nil
 }
 
-func (f *finder) addFile(name string) error {
+func (f *finder) addFile(name string, info fs.FileInfo) error {
 	if !utf8.ValidString(name) {
 		return fmt.Errorf("the name of the output %q is not UTF-8", name)
 	}
-	f.files[name] = true
+	if info.Size() > filelist.MaxFileSize {
+		return fmt.Errorf("the output %s is too large: it has %s, and an output can have at most %d GiB: split it", name, render.Bytes(info.Size()), filelist.MaxFileSize>>30)
+	}
+	f.files[name] = info
 	if len(f.files) > filelist.MaxFiles {
 		return errTooMany
 	}
 	return nil
 }
 
-func (f *finder) readDir(name string) ([]fs.DirEntry, error) {
-	dir, err := f.root.Open(name, syscall.O_DIRECTORY)
+// eachEntry visits the entries of a folder until there is an error. It reads them in batches, so that millions are
+// refused as quickly as thousands.
+func (f *finder) eachEntry(folder string, visit func(fs.DirEntry) error) error {
+	dir, err := f.root.Open(folder, syscall.O_DIRECTORY)
 	if err != nil {
-		return nil, ignoreMissing(err)
+		return ignoreMissing(err)
 	}
 	defer dir.Close()
-	return dir.ReadDir(-1)
+	for {
+		entries, readErr := dir.ReadDir(filelist.MaxFiles)
+		if len(entries) < filelist.MaxFiles {
+			dir.Close() // or a deep tree would hold a descriptor for each level
+		}
+		for _, e := range entries {
+			if err := visit(e); err != nil {
+				return err
+			}
+		}
+		if errors.Is(readErr, io.EOF) {
+			return nil
+		}
+		if readErr != nil || len(entries) < filelist.MaxFiles {
+			return readErr
+		}
+	}
 }
 
 func ignoreMissing(err error) error {

@@ -35,6 +35,8 @@ const (
 	// The pause before another try to store a file doubles from firstPause to maxPause.
 	firstPause = 100 * time.Millisecond
 	maxPause   = 30 * time.Second
+	// chunkBytes is how much of a file is read between two checks for cancellation.
+	chunkBytes = 4 << 20
 )
 
 // ErrInterrupted says that the task was stopped, or the worker leaves, before its outputs were stored.
@@ -48,6 +50,8 @@ type Saver struct {
 	Put PutFunc
 	// Stopped ends the waiting for the coordinator.
 	Stopped <-chan struct{}
+	// Grace is how long saving may go on after Stopped. A file that would take longer is given up at once. 0: no bound.
+	Grace time.Duration
 	// CheckTo returns why this node cannot copy to the job's `to`.
 	CheckTo func() error
 	Log     *slog.Logger
@@ -82,13 +86,21 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	}
 	defer start.Close() //nolint:errcheck // only read
 	root, user := tree{start, dir.startPaths()}, dir.User()
-	names, err := s.findFiles(root, user, paths)
+	found, err := s.findFiles(root, user, paths)
 	if err != nil {
 		return nil, err
 	}
+	names := slices.Sorted(maps.Keys(found))
 	files := make([]*volleyv1.OutputFile, len(names))
-	if err := eachFile(root, user, names, func(i int, f *os.File) (err error) {
-		if files[i], err = describeFile(f, names[i]); err == nil {
+	for i, name := range names {
+		files[i] = &volleyv1.OutputFile{Name: name, Size: found[name].Size(), Mode: uint32(found[name].Mode().Perm()), Digest: make([]byte, sha256.Size)}
+	}
+	if len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
+		return nil, errTooMany
+	}
+	if err := eachFile(ctx, root, user, names, func(ctx context.Context, i int, f *os.File) error {
+		err := s.hashFile(ctx, f, files[i])
+		if err == nil {
 			err = s.storeFile(ctx, f, files[i])
 		}
 		if err != nil {
@@ -98,12 +110,14 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	}); err != nil {
 		return nil, err
 	}
-	if len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
-		return nil, errTooMany
-	}
 	if len(names) > 0 && paths.Destination(names[0]) != "" && !s.copyFailed.Load() {
 		if err = s.CheckTo(); err == nil {
-			err = eachFile(root, user, names, func(i int, f *os.File) error { return copyFile(ctx, f, files[i], user, paths.Destination(names[i])) })
+			err = eachFile(ctx, root, user, names, func(ctx context.Context, i int, f *os.File) error {
+				return copyFile(ctx, f, files[i], user, paths.Destination(names[i]))
+			})
+		}
+		if err != nil && ctx.Err() != nil && !s.isStopped() {
+			return nil, ErrInterrupted // the next worker process copies them
 		}
 		s.warnOfCopy(err)
 	}
@@ -111,8 +125,8 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	return files, nil
 }
 
-func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) ([]string, error) {
-	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]bool{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
+func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) (map[string]fs.FileInfo, error) {
+	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]fs.FileInfo{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
 	err := runAs(user, func() error {
 		for _, name := range paths.Names {
 			if err := f.addName(name); err != nil {
@@ -121,15 +135,18 @@ func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) ([]stri
 		}
 		return nil
 	})
-	return slices.Sorted(maps.Keys(f.files)), err
+	return f.files, err
 }
 
-// eachFile opens files and calls use for them, several at a time, until there is an error.
-func eachFile(root tree, user User, names []string, use func(i int, f *os.File) error) error {
-	group, failed := errgroup.WithContext(context.Background())
+// eachFile opens files and calls use for them, several at a time, until there is an error, which ends the other calls.
+func eachFile(ctx context.Context, root tree, user User, names []string, use func(ctx context.Context, i int, f *os.File) error) error {
+	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(filesAtOnce)
-	for i := 0; i < len(names) && failed.Err() == nil; i++ {
+	for i := range names {
 		group.Go(func() error {
+			if ctx.Err() != nil {
+				return ErrInterrupted
+			}
 			var f *os.File
 			if err := runAs(user, func() (err error) {
 				f, err = root.Open(names[i], syscall.O_NONBLOCK) // it may be a pipe
@@ -138,23 +155,53 @@ func eachFile(root tree, user User, names []string, use func(i int, f *os.File) 
 				return fmt.Errorf("read the outputs: %w", err)
 			}
 			defer f.Close()
-			return use(i, f)
+			return use(ctx, i, f)
 		})
 	}
 	return group.Wait()
 }
 
-func describeFile(f *os.File, name string) (*volleyv1.OutputFile, error) {
+func (s *Saver) isStopped() bool {
+	select {
+	case <-s.Stopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// hashFile sets the digest of file.
+func (s *Saver) hashFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile) error {
 	info, err := f.Stat()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("it is not a regular file")
+		return errors.New("it is not a regular file")
 	}
-	hash := sha256.New()
-	size, err := io.Copy(hash, io.LimitReader(f, info.Size()))
-	return &volleyv1.OutputFile{Name: name, Size: size, Mode: uint32(info.Mode().Perm()), Digest: hash.Sum(nil)}, err
+	hash, began := sha256.New(), time.Now()
+	err = copyInChunks(hash, f, file.GetSize(), func(done int64) bool {
+		// Storing reads it all again. The first chunks say too little about the speed.
+		secondsLeft := time.Since(began).Seconds() * float64(2*file.GetSize()-done) / float64(max(done, 16*chunkBytes))
+		return ctx.Err() != nil || s.Grace > 0 && s.isStopped() && secondsLeft > s.Grace.Seconds()
+	})
+	file.Digest = hash.Sum(nil)
+	return err
+}
+
+// copyInChunks copies size bytes, or returns ErrInterrupted as soon as giveUp says so.
+func copyInChunks(to io.Writer, from io.Reader, size int64, giveUp func(done int64) bool) error {
+	for done := int64(0); done < size; done += chunkBytes {
+		if giveUp(done) {
+			return ErrInterrupted
+		}
+		if _, err := io.CopyN(to, from, min(chunkBytes, size-done)); errors.Is(err, io.EOF) {
+			return errors.New("it has become shorter while it was read")
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // storeFile tries until the coordinator has the content, or refuses it for good.
@@ -195,7 +242,7 @@ func copyFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile, user U
 		}
 		return destination.Write(ctx, to, destination.Options{Mode: fs.FileMode(file.GetMode()), Digest: file.GetDigest()}, func(w io.Writer) error {
 			hash := sha256.New()
-			_, err := io.Copy(io.MultiWriter(w, hash), io.LimitReader(f, file.GetSize()))
+			err := copyInChunks(io.MultiWriter(w, hash), f, file.GetSize(), func(int64) bool { return ctx.Err() != nil })
 			if err == nil && !bytes.Equal(hash.Sum(nil), file.GetDigest()) {
 				return errors.New("the file has changed since it was stored")
 			}

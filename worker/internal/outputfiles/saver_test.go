@@ -5,16 +5,19 @@ package outputfiles
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -71,5 +74,51 @@ func TestStopEndsTheWait(t *testing.T) {
 	}
 	if _, err := os.Stat(dir + "/to"); err == nil {
 		t.Error("an output was copied that is not stored")
+	}
+}
+
+func makeSparseFile(t *testing.T, path string, size int64) {
+	t.Helper()
+	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, size)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLimitsAreCheckedBeforeAnythingIsStored(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	makeSparseFile(t, dir+"/a.pt", 1)
+	makeSparseFile(t, dir+"/b.pt", 300<<30)
+	for i := range filelist.MaxFiles + 1 {
+		if err := os.Link(dir+"/a.pt", fmt.Sprintf("%s/%0200d", dir, i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for entry, want := range map[string]string{"*.pt": "b.pt is too large", "0*": "at most 4096", "*[0-8]": "list of 768 KiB"} {
+		s := &Saver{Put: func(context.Context, []byte, io.Reader) error { return errors.New("a file was stored") }}
+		if _, err := saveEntry(t, s, dir, entry, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", entry, err, want)
+		}
+	}
+}
+
+func TestHashingEndsEarly(t *testing.T) {
+	t.Parallel()
+	dir, stopped, refused := t.TempDir(), make(chan struct{}), errors.New("refused")
+	makeSparseFile(t, dir+"/large", filelist.MaxFileSize)
+	makeSparseFile(t, dir+"/small", 1)
+	close(stopped)
+	s := &Saver{Put: func(_ context.Context, _ []byte, content io.Reader) error {
+		if n, _ := content.Read(make([]byte, 2)); n > 1 {
+			t.Error("the large file was hashed to its end")
+		}
+		return refused
+	}}
+	if _, err := saveEntry(t, s, dir, "*", ""); !errors.Is(err, refused) {
+		t.Errorf("after another file has failed: %v", err)
+	}
+	s.Stopped, s.Grace = stopped, 10*time.Second
+	if _, err := saveEntry(t, s, dir, "large", ""); !errors.Is(err, ErrInterrupted) {
+		t.Errorf("after a stop: %v", err)
 	}
 }
