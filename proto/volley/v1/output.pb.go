@@ -164,8 +164,11 @@ func (x *OutputFile) GetDestination() string {
 type PutOutputRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only in the first message.
-	Digest        []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Data   []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// The job whose result will list it; only in the first message. 0: it may be
+	// any that runs.
+	Job           uint64 `protobuf:"varint,340,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,6 +215,13 @@ func (x *PutOutputRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *PutOutputRequest) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
 }
 
 type PutOutputResponse struct {
@@ -370,10 +380,11 @@ const file_volley_v1_output_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12\x16\n" +
 	"\x06digest\x18\x04 \x01(\fR\x06digest\x12 \n" +
-	"\vdestination\x18\x05 \x01(\tR\vdestination\">\n" +
+	"\vdestination\x18\x05 \x01(\tR\vdestination\"Q\n" +
 	"\x10PutOutputRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\x13\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x11\n" +
+	"\x03job\x18\xd4\x02 \x01(\x04R\x03job\"\x13\n" +
 	"\x11PutOutputResponse\"Z\n" +
 	"\x11ReadOutputRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +

@@ -1412,6 +1412,10 @@ type Hello struct {
 	// It knows JobSpec.aws. Other workers get no tasks of such jobs. A coordinator
 	// that does not know this field keeps it.
 	KnowsAwsJobs bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
+	// Each of its attempts reads anew which blocks of checkpoints are condemned.
+	// Beside other workers, unused blocks stay for a day. A coordinator that does
+	// not know this field keeps it.
+	RereadsCondemnedBlocks bool `protobuf:"varint,340,opt,name=rereads_condemned_blocks,json=rereadsCondemnedBlocks,proto3" json:"rereads_condemned_blocks,omitempty"`
 	// It knows the fields with since_format 8. Other workers get no tasks of jobs
 	// that need one. A coordinator that does not know this field keeps it.
 	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
@@ -1594,6 +1598,13 @@ func (x *Hello) GetKnowsQueuedLeases() bool {
 func (x *Hello) GetKnowsAwsJobs() bool {
 	if x != nil {
 		return x.KnowsAwsJobs
+	}
+	return false
+}
+
+func (x *Hello) GetRereadsCondemnedBlocks() bool {
+	if x != nil {
+		return x.RereadsCondemnedBlocks
 	}
 	return false
 }
@@ -3672,7 +3683,10 @@ type LogRequest struct {
 	SharedPath string `protobuf:"bytes,15,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
 	// Ask for a part of one attempt's output. The data is a LogExcerpt. `stream` is
 	// not set, so older workers refuse the request.
-	Query         *LogQuery `protobuf:"bytes,16,opt,name=query,proto3" json:"query,omitempty"`
+	Query *LogQuery `protobuf:"bytes,16,opt,name=query,proto3" json:"query,omitempty"`
+	// Ask what takes the node's space. The data is a PlaceSpace. `job` is set to any
+	// number. `stream` is not set, so older workers refuse the request.
+	Space         bool `protobuf:"varint,340,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3817,6 +3831,13 @@ func (x *LogRequest) GetQuery() *LogQuery {
 		return x.Query
 	}
 	return nil
+}
+
+func (x *LogRequest) GetSpace() bool {
+	if x != nil {
+		return x.Space
+	}
+	return false
 }
 
 // TaskOutput is a part of the output of one of several attempts.
@@ -4084,7 +4105,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x9a\x06\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xd5\x06\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4107,7 +4128,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
 	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
 	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
-	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x12#\n" +
+	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x129\n" +
+	"\x18rereads_condemned_blocks\x18\xd4\x02 \x01(\bR\x16rereadsCondemnedBlocks\x12#\n" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12!\n" +
 	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"|\n" +
 	"\tHeldLease\x12\x19\n" +
@@ -4288,7 +4310,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
 	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
-	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xec\x03\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\x83\x04\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4311,7 +4333,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"skip_bytes\x18\x0e \x01(\x03R\tskipBytes\x12\x1f\n" +
 	"\vshared_path\x18\x0f \x01(\tR\n" +
 	"sharedPath\x12)\n" +
-	"\x05query\x18\x10 \x01(\v2\x13.volley.v1.LogQueryR\x05query\"\x92\x01\n" +
+	"\x05query\x18\x10 \x01(\v2\x13.volley.v1.LogQueryR\x05query\x12\x15\n" +
+	"\x05space\x18\xd4\x02 \x01(\bR\x05space\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +

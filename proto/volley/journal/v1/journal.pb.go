@@ -99,6 +99,7 @@ type Entry struct {
 	//	*Entry_Grant
 	//	*Entry_TakeBack
 	//	*Entry_Purge
+	//	*Entry_JobPin
 	//	*Entry_WorkerDrain
 	//	*Entry_Init
 	//	*Entry_NodeDrain
@@ -289,6 +290,15 @@ func (x *Entry) GetPurge() *Purge {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Purge); ok {
 			return x.Purge
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetJobPin() *JobPin {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_JobPin); ok {
+			return x.JobPin
 		}
 	}
 	return nil
@@ -765,6 +775,10 @@ type Entry_Purge struct {
 	Purge *Purge `protobuf:"bytes,11,opt,name=purge,proto3,oneof"`
 }
 
+type Entry_JobPin struct {
+	JobPin *JobPin `protobuf:"bytes,340,opt,name=job_pin,json=jobPin,proto3,oneof"`
+}
+
 type Entry_WorkerDrain struct {
 	WorkerDrain *WorkerDrain `protobuf:"bytes,12,opt,name=worker_drain,json=workerDrain,proto3,oneof"`
 }
@@ -983,6 +997,8 @@ func (*Entry_Grant) isEntry_Op() {}
 func (*Entry_TakeBack) isEntry_Op() {}
 
 func (*Entry_Purge) isEntry_Op() {}
+
+func (*Entry_JobPin) isEntry_Op() {}
 
 func (*Entry_WorkerDrain) isEntry_Op() {}
 
@@ -3752,6 +3768,59 @@ func (x *TakeBack) GetRuns() []uint64 {
 	return nil
 }
 
+// JobPin sets whether a job is kept from being purged.
+type JobPin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Pinned        bool                   `protobuf:"varint,2,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPin) Reset() {
+	*x = JobPin{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPin) ProtoMessage() {}
+
+func (x *JobPin) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
+func (*JobPin) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *JobPin) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *JobPin) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
 // Purge forgets terminal jobs.
 type Purge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3765,7 +3834,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3846,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3859,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -3849,7 +3918,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3861,7 +3930,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3874,7 +3943,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4333,7 +4402,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4345,7 +4414,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4358,7 +4427,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4413,7 +4482,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +4494,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +4507,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4518,7 +4587,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4599,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4612,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4651,7 +4720,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4663,7 +4732,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4676,7 +4745,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -4759,7 +4828,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4840,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4853,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -4838,7 +4907,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4850,7 +4919,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4863,7 +4932,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -4884,7 +4953,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4965,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +4978,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -4947,7 +5016,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5028,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5041,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5079,6 +5148,7 @@ type SnapshotJob struct {
 	ShownReasons  bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
 	ReusesDetails bool `protobuf:"varint,60,opt,name=reuses_details,json=reusesDetails,proto3" json:"reuses_details,omitempty"`
 	KeptDone      bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	Pinned        bool `protobuf:"varint,340,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	// Of a map with Map.data.
 	Records *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
 	// Cancel.user of the Cancel of the whole job that gave it its reason.
@@ -5095,7 +5165,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5107,7 +5177,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5120,7 +5190,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5466,6 +5536,13 @@ func (x *SnapshotJob) GetKeptDone() bool {
 	return false
 }
 
+func (x *SnapshotJob) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
 func (x *SnapshotJob) GetRecords() *SnapshotRecords {
 	if x != nil {
 		return x.Records
@@ -5525,7 +5602,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5537,7 +5614,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5550,7 +5627,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5605,7 +5682,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5617,7 +5694,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5630,7 +5707,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -5722,7 +5799,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5811,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5824,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -5875,7 +5952,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +5964,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +5977,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -5988,7 +6065,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6000,7 +6077,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6013,7 +6090,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6110,7 +6187,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6122,7 +6199,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6135,7 +6212,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6186,7 +6263,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6275,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6288,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6359,7 +6436,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6371,7 +6448,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6384,7 +6461,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6432,7 +6509,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6444,7 +6521,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6457,7 +6534,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6477,7 +6554,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6489,7 +6566,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6502,7 +6579,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6519,7 +6596,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xf5\x1d\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xb2\x1e\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6536,7 +6613,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05grant\x18\t \x01(\v2\x18.volley.journal.v1.GrantH\x00R\x05grant\x12:\n" +
 	"\ttake_back\x18\n" +
 	" \x01(\v2\x1b.volley.journal.v1.TakeBackH\x00R\btakeBack\x120\n" +
-	"\x05purge\x18\v \x01(\v2\x18.volley.journal.v1.PurgeH\x00R\x05purge\x12C\n" +
+	"\x05purge\x18\v \x01(\v2\x18.volley.journal.v1.PurgeH\x00R\x05purge\x12;\n" +
+	"\ajob_pin\x18\xd4\x02 \x01(\v2\x19.volley.journal.v1.JobPinB\x04\x80\xd3\x18\tH\x00R\x06jobPin\x12C\n" +
 	"\fworker_drain\x18\f \x01(\v2\x1e.volley.journal.v1.WorkerDrainH\x00R\vworkerDrain\x12-\n" +
 	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12=\n" +
 	"\n" +
@@ -6807,7 +6885,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06pauses\x18\x02 \x03(\v2\x10.volley.v1.PauseR\x06pauses\"9\n" +
 	"\bTakeBack\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
-	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
+	"\x04runs\x18\x02 \x03(\x04R\x04runs\">\n" +
+	"\x06JobPin\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xab\r\n" +
@@ -6906,7 +6987,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xfd\x0e\n" +
+	"\f_deadline_ms\"\x9c\x0f\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -6967,7 +7048,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
 	"\x0ereuses_details\x18< \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
-	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12B\n" +
+	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12\x1d\n" +
+	"\x06pinned\x18\xd4\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\x12B\n" +
 	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\x12'\n" +
 	"\fcancelled_by\x181 \x01(\tB\x04\x80\xd3\x18\aR\vcancelledBy\x12\"\n" +
 	"\tpreempted\x182 \x01(\x04B\x04\x80\xd3\x18\aR\tpreempted\x12)\n" +
@@ -7084,7 +7166,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
@@ -7125,209 +7207,211 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*LeaseUses)(nil),             // 36: volley.journal.v1.LeaseUses
 	(*ResumePostponed)(nil),       // 37: volley.journal.v1.ResumePostponed
 	(*TakeBack)(nil),              // 38: volley.journal.v1.TakeBack
-	(*Purge)(nil),                 // 39: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 40: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 41: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 42: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 43: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 44: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 45: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 46: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 47: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 48: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 49: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 50: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 51: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 52: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 53: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 54: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 55: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 56: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 57: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 58: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 59: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 60: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 61: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 62: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 63: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 64: volley.v1.Image
-	(*v1.Share)(nil),              // 65: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 66: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 67: volley.v1.Quota
-	(*v1.Subject)(nil),            // 68: volley.v1.Subject
-	(*KeepRoom)(nil),              // 69: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 70: volley.v1.Definition
-	(*v1.Pool)(nil),               // 71: volley.v1.Pool
-	(*v1.Launch)(nil),             // 72: volley.v1.Launch
-	(*LaunchChange)(nil),          // 73: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 74: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 75: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 76: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 77: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 78: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 79: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 80: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 81: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 82: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 83: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 84: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 85: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 86: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 87: volley.v1.Hello
-	(*v1.Report)(nil),             // 88: volley.v1.Report
-	(*v1.Machine)(nil),            // 89: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 90: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 91: volley.v1.Queue
-	(*v1.Limit)(nil),              // 92: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 93: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 94: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 95: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 96: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 97: volley.v1.Pause
-	(*Outbox)(nil),                // 98: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 99: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 100: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 101: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 102: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 103: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 104: volley.v1.PostponedTasks
-	(*SnapshotGrowth)(nil),        // 105: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 106: volley.journal.v1.SnapshotTaskMetrics
+	(*JobPin)(nil),                // 39: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 40: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 41: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 42: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 43: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 44: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 45: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 46: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 47: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 48: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 49: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 50: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 51: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 52: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 53: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 54: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 55: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 56: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 57: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 58: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 59: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 60: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 61: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 62: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 63: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 64: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 65: volley.v1.Image
+	(*v1.Share)(nil),              // 66: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 67: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 68: volley.v1.Quota
+	(*v1.Subject)(nil),            // 69: volley.v1.Subject
+	(*KeepRoom)(nil),              // 70: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 71: volley.v1.Definition
+	(*v1.Pool)(nil),               // 72: volley.v1.Pool
+	(*v1.Launch)(nil),             // 73: volley.v1.Launch
+	(*LaunchChange)(nil),          // 74: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 75: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 76: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 77: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 78: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 79: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 80: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 81: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 82: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 83: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 84: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 85: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 86: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 87: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 88: volley.v1.Hello
+	(*v1.Report)(nil),             // 89: volley.v1.Report
+	(*v1.Machine)(nil),            // 90: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 91: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 92: volley.v1.Queue
+	(*v1.Limit)(nil),              // 93: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 94: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 95: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 96: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 97: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 98: volley.v1.Pause
+	(*Outbox)(nil),                // 99: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 100: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 101: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 102: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 103: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 104: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 105: volley.v1.PostponedTasks
+	(*SnapshotGrowth)(nil),        // 106: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 107: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	60,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	61,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	10,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	11,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	12,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	13,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	20,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
 	38,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	39,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	14,  // 12: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	4,   // 13: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	16,  // 14: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	17,  // 15: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	18,  // 16: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	19,  // 17: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	21,  // 18: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	22,  // 19: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	23,  // 20: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	25,  // 21: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	26,  // 22: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	61,  // 23: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	62,  // 24: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	27,  // 25: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28,  // 26: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29,  // 27: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30,  // 28: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31,  // 29: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	36,  // 30: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	37,  // 31: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	15,  // 32: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 33: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 34: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	63,  // 35: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	64,  // 36: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	59,  // 37: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	65,  // 38: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	66,  // 39: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	67,  // 40: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	68,  // 41: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	69,  // 42: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	70,  // 43: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	71,  // 44: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	72,  // 45: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	73,  // 46: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	74,  // 47: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	75,  // 48: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	76,  // 49: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	77,  // 50: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	78,  // 51: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	79,  // 52: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	80,  // 53: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	80,  // 54: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	81,  // 55: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	82,  // 56: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 57: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 58: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	83,  // 59: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	84,  // 60: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	76,  // 61: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	85,  // 62: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	86,  // 63: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	83,  // 64: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	87,  // 65: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	88,  // 66: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	89,  // 67: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	90,  // 68: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 69: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	91,  // 70: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	92,  // 71: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	34,  // 72: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 73: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	93,  // 74: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	33,  // 75: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	94,  // 76: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	35,  // 77: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	95,  // 78: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	96,  // 79: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	97,  // 80: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	42,  // 81: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	43,  // 82: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	49,  // 83: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	54,  // 84: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	56,  // 85: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	58,  // 86: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	46,  // 87: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	47,  // 88: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	44,  // 89: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	98,  // 90: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	99,  // 91: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	64,  // 92: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	65,  // 93: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	66,  // 94: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	67,  // 95: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	41,  // 96: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	100, // 97: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	70,  // 98: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	71,  // 99: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	101, // 100: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	75,  // 101: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	77,  // 102: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	78,  // 103: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	79,  // 104: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	80,  // 105: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	102, // 106: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	87,  // 107: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	48,  // 108: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	45,  // 109: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	103, // 110: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	91,  // 111: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	92,  // 112: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	34,  // 113: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 114: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	82,  // 115: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 116: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	52,  // 117: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	83,  // 118: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	53,  // 119: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	51,  // 120: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	50,  // 121: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	104, // 122: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	105, // 123: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	55,  // 124: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	106, // 125: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	57,  // 126: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	57,  // 127: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	128, // [128:128] is the sub-list for method output_type
-	128, // [128:128] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	40,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	39,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	14,  // 13: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	4,   // 14: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	16,  // 15: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	17,  // 16: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	18,  // 17: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	19,  // 18: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	21,  // 19: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	22,  // 20: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	23,  // 21: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	25,  // 22: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	26,  // 23: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	62,  // 24: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	63,  // 25: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	27,  // 26: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28,  // 27: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29,  // 28: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30,  // 29: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31,  // 30: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	36,  // 31: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	37,  // 32: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	15,  // 33: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 34: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 35: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	64,  // 36: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	65,  // 37: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	60,  // 38: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	66,  // 39: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	67,  // 40: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	68,  // 41: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	69,  // 42: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	70,  // 43: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	71,  // 44: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	72,  // 45: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	73,  // 46: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	74,  // 47: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	75,  // 48: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	76,  // 49: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	77,  // 50: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	78,  // 51: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	79,  // 52: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	80,  // 53: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	81,  // 54: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	81,  // 55: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	82,  // 56: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	83,  // 57: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 58: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 59: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	84,  // 60: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	85,  // 61: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	77,  // 62: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	86,  // 63: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	87,  // 64: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	84,  // 65: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	88,  // 66: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	89,  // 67: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	90,  // 68: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	91,  // 69: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 70: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	92,  // 71: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	93,  // 72: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	34,  // 73: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 74: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	94,  // 75: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	33,  // 76: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	95,  // 77: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	35,  // 78: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	96,  // 79: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	97,  // 80: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	98,  // 81: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	43,  // 82: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	44,  // 83: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	50,  // 84: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	55,  // 85: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	57,  // 86: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	59,  // 87: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	47,  // 88: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	48,  // 89: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	45,  // 90: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	99,  // 91: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	100, // 92: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	65,  // 93: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	66,  // 94: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	67,  // 95: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	68,  // 96: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	42,  // 97: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	101, // 98: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	71,  // 99: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	72,  // 100: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	102, // 101: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	76,  // 102: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	78,  // 103: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	79,  // 104: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	80,  // 105: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	81,  // 106: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	103, // 107: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	88,  // 108: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	49,  // 109: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	46,  // 110: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	104, // 111: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	92,  // 112: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	93,  // 113: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	34,  // 114: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 115: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	83,  // 116: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 117: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	53,  // 118: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	84,  // 119: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	54,  // 120: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	52,  // 121: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	51,  // 122: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	105, // 123: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	106, // 124: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	56,  // 125: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	107, // 126: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	58,  // 127: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	58,  // 128: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	129, // [129:129] is the sub-list for method output_type
+	129, // [129:129] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7355,6 +7439,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_Grant)(nil),
 		(*Entry_TakeBack)(nil),
 		(*Entry_Purge)(nil),
+		(*Entry_JobPin)(nil),
 		(*Entry_WorkerDrain)(nil),
 		(*Entry_Init)(nil),
 		(*Entry_NodeDrain)(nil),
@@ -7408,7 +7493,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[40].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[41].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7438,15 +7523,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[48].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
