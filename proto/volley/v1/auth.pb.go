@@ -1021,9 +1021,15 @@ type RevokeResponse struct {
 	// The identity whose certificates are now revoked. Not set: only the serial
 	// number was revoked, because it is no identity's newest; its renewals stay
 	// valid.
-	Identity      *Identity `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Identity *Identity `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	// The schedules, as USER/NAME, that submit no job while their owner is revoked.
+	StoppedSchedules []string `protobuf:"bytes,2,rep,name=stopped_schedules,json=stoppedSchedules,proto3" json:"stopped_schedules,omitempty"`
+	// The unfinished flows, as "ID (NAME)", that start no step meanwhile.
+	StoppedFlows []string `protobuf:"bytes,3,rep,name=stopped_flows,json=stoppedFlows,proto3" json:"stopped_flows,omitempty"`
+	// The ids of the keys for the AWS endpoint that have ended with this call.
+	RevokedAwsKeys []string `protobuf:"bytes,4,rep,name=revoked_aws_keys,json=revokedAwsKeys,proto3" json:"revoked_aws_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RevokeResponse) Reset() {
@@ -1059,6 +1065,27 @@ func (*RevokeResponse) Descriptor() ([]byte, []int) {
 func (x *RevokeResponse) GetIdentity() *Identity {
 	if x != nil {
 		return x.Identity
+	}
+	return nil
+}
+
+func (x *RevokeResponse) GetStoppedSchedules() []string {
+	if x != nil {
+		return x.StoppedSchedules
+	}
+	return nil
+}
+
+func (x *RevokeResponse) GetStoppedFlows() []string {
+	if x != nil {
+		return x.StoppedFlows
+	}
+	return nil
+}
+
+func (x *RevokeResponse) GetRevokedAwsKeys() []string {
+	if x != nil {
+		return x.RevokedAwsKeys
 	}
 	return nil
 }
@@ -1475,9 +1502,12 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\rRevokeRequest\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"A\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xbd\x01\n" +
 	"\x0eRevokeResponse\x12/\n" +
-	"\bidentity\x18\x01 \x01(\v2\x13.volley.v1.IdentityR\bidentity\"\x0f\n" +
+	"\bidentity\x18\x01 \x01(\v2\x13.volley.v1.IdentityR\bidentity\x12+\n" +
+	"\x11stopped_schedules\x18\x02 \x03(\tR\x10stoppedSchedules\x12#\n" +
+	"\rstopped_flows\x18\x03 \x03(\tR\fstoppedFlows\x12(\n" +
+	"\x10revoked_aws_keys\x18\x04 \x03(\tR\x0erevokedAwsKeys\"\x0f\n" +
 	"\rWhoAmIRequest\"\x88\x01\n" +
 	"\x0eWhoAmIResponse\x12/\n" +
 	"\bidentity\x18\x01 \x01(\v2\x13.volley.v1.IdentityR\bidentity\x12\x1d\n" +

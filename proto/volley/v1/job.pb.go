@@ -822,7 +822,10 @@ type JobSpec struct {
 	// Set by the coordinator, in the job of a schedule.
 	Firing *Firing `protobuf:"bytes,182,opt,name=firing,proto3" json:"firing,omitempty"`
 	// Not part of the identity of a point.
-	Notify        []*Notify `protobuf:"bytes,183,rep,name=notify,proto3" json:"notify,omitempty"`
+	Notify []*Notify `protobuf:"bytes,183,rep,name=notify,proto3" json:"notify,omitempty"`
+	// What the names in `depends_on` and `checkpoint.from` mean. Set by the
+	// coordinator in a spec that it submits later: that of a schedule or a step.
+	NamedJobs     []*NamedJob `protobuf:"bytes,184,rep,name=named_jobs,json=namedJobs,proto3" json:"named_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1217,6 +1220,13 @@ func (x *JobSpec) GetFiring() *Firing {
 func (x *JobSpec) GetNotify() []*Notify {
 	if x != nil {
 		return x.Notify
+	}
+	return nil
+}
+
+func (x *JobSpec) GetNamedJobs() []*NamedJob {
+	if x != nil {
+		return x.NamedJobs
 	}
 	return nil
 }
@@ -6400,7 +6410,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xcb\x11\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x86\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6466,7 +6476,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
 	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x120\n" +
 	"\x06firing\x18\xb6\x01 \x01(\v2\x11.volley.v1.FiringB\x04\x80\xd3\x18\bR\x06firing\x120\n" +
-	"\x06notify\x18\xb7\x01 \x03(\v2\x11.volley.v1.NotifyB\x04\x80\xd3\x18\bR\x06notify\"\x96\x02\n" +
+	"\x06notify\x18\xb7\x01 \x03(\v2\x11.volley.v1.NotifyB\x04\x80\xd3\x18\bR\x06notify\x129\n" +
+	"\n" +
+	"named_jobs\x18\xb8\x01 \x03(\v2\x13.volley.v1.NamedJobB\x04\x80\xd3\x18\tR\tnamedJobs\"\x96\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
 	"\bcalendar\x18\x02 \x01(\v2\x1b.volley.v1.BusinessCalendarB\x04\x80\xd3\x18\bR\bcalendar\x12\x16\n" +
@@ -7096,13 +7108,14 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*StopRule)(nil),         // 73: volley.v1.StopRule
 	(*Firing)(nil),           // 74: volley.v1.Firing
 	(*Notify)(nil),           // 75: volley.v1.Notify
-	(*BusinessCalendar)(nil), // 76: volley.v1.BusinessCalendar
-	(*Submitter)(nil),        // 77: volley.v1.Submitter
-	(*Grow)(nil),             // 78: volley.v1.Grow
-	(*ImageWait)(nil),        // 79: volley.v1.ImageWait
-	(*Wait)(nil),             // 80: volley.v1.Wait
-	(*OutputFile)(nil),       // 81: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 82: volley.v1.EarlyStop
+	(*NamedJob)(nil),         // 76: volley.v1.NamedJob
+	(*BusinessCalendar)(nil), // 77: volley.v1.BusinessCalendar
+	(*Submitter)(nil),        // 78: volley.v1.Submitter
+	(*Grow)(nil),             // 79: volley.v1.Grow
+	(*ImageWait)(nil),        // 80: volley.v1.ImageWait
+	(*Wait)(nil),             // 81: volley.v1.Wait
+	(*OutputFile)(nil),       // 82: volley.v1.OutputFile
+	(*EarlyStop)(nil),        // 83: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7138,74 +7151,75 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	14, // 30: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
 	74, // 31: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
 	75, // 32: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	13, // 33: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	76, // 34: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	77, // 35: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11, // 36: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27, // 37: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27, // 38: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17, // 39: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21, // 40: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27, // 41: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 42: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 43: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25, // 44: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29, // 45: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26, // 46: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	41, // 47: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29, // 48: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	36, // 49: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 50: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	32, // 51: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	30, // 52: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	31, // 53: volley.v1.Table.cells:type_name -> volley.v1.Value
-	33, // 54: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	34, // 55: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	35, // 56: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	31, // 57: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 58: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 59: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 60: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	40, // 61: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	37, // 62: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 63: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	78, // 64: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	38, // 65: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	38, // 66: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	39, // 67: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	42, // 68: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	46, // 69: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 70: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 71: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	49, // 72: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 73: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	50, // 74: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27, // 75: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,  // 76: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 77: volley.v1.Job.state:type_name -> volley.v1.JobState
-	54, // 78: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27, // 79: volley.v1.Job.labels:type_name -> volley.v1.Label
-	59, // 80: volley.v1.Job.best:type_name -> volley.v1.Best
-	51, // 81: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	58, // 82: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	57, // 83: volley.v1.Job.cost:type_name -> volley.v1.Money
-	56, // 84: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	79, // 85: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	71, // 86: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	80, // 87: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	61, // 88: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 89: volley.v1.Child.state:type_name -> volley.v1.JobState
-	60, // 90: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	81, // 91: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	64, // 92: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	63, // 93: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	82, // 94: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 95: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	96, // [96:96] is the sub-list for method output_type
-	96, // [96:96] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	76, // 33: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13, // 34: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	77, // 35: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	78, // 36: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11, // 37: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27, // 38: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27, // 39: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17, // 40: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21, // 41: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27, // 42: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 43: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 44: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25, // 45: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29, // 46: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26, // 47: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	41, // 48: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29, // 49: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	36, // 50: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 51: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	32, // 52: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	30, // 53: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	31, // 54: volley.v1.Table.cells:type_name -> volley.v1.Value
+	33, // 55: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	34, // 56: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	35, // 57: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	31, // 58: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 59: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 60: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 61: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	40, // 62: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	37, // 63: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 64: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	79, // 65: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	38, // 66: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	38, // 67: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	39, // 68: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	42, // 69: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	46, // 70: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 71: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 72: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	49, // 73: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,  // 74: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	50, // 75: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27, // 76: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,  // 77: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 78: volley.v1.Job.state:type_name -> volley.v1.JobState
+	54, // 79: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27, // 80: volley.v1.Job.labels:type_name -> volley.v1.Label
+	59, // 81: volley.v1.Job.best:type_name -> volley.v1.Best
+	51, // 82: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	58, // 83: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	57, // 84: volley.v1.Job.cost:type_name -> volley.v1.Money
+	56, // 85: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	80, // 86: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	71, // 87: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	81, // 88: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	61, // 89: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 90: volley.v1.Child.state:type_name -> volley.v1.JobState
+	60, // 91: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	82, // 92: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	64, // 93: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	63, // 94: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	83, // 95: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 96: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	97, // [97:97] is the sub-list for method output_type
+	97, // [97:97] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }

@@ -386,6 +386,86 @@ func (x *Upstream) GetPending() bool {
 	return false
 }
 
+// NamedJob says whose jobs, of which project, a name in a stored spec means.
+type NamedJob struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Their owner. Empty: anybody, since users have no certificates.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// Their JobSpec.submit_dir and Provenance.project.
+	SubmitDir string   `protobuf:"bytes,3,opt,name=submit_dir,json=submitDir,proto3" json:"submit_dir,omitempty"`
+	Project   []string `protobuf:"bytes,4,rep,name=project,proto3" json:"project,omitempty"`
+	// The one job that is meant. 0: the newest of them.
+	Job           uint64 `protobuf:"varint,5,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NamedJob) Reset() {
+	*x = NamedJob{}
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamedJob) ProtoMessage() {}
+
+func (x *NamedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
+func (*NamedJob) Descriptor() ([]byte, []int) {
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *NamedJob) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NamedJob) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *NamedJob) GetSubmitDir() string {
+	if x != nil {
+		return x.SubmitDir
+	}
+	return ""
+}
+
+func (x *NamedJob) GetProject() []string {
+	if x != nil {
+		return x.Project
+	}
+	return nil
+}
+
+func (x *NamedJob) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
 var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
@@ -430,7 +510,14 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"_file_size\"H\n" +
 	"\bUpstream\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12\x1e\n" +
-	"\apending\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\apendingB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\apending\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\apending\"\x9b\x01\n" +
+	"\bNamedJob\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04name\x12\x18\n" +
+	"\x04user\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x04user\x12#\n" +
+	"\n" +
+	"submit_dir\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\tsubmitDir\x12\x1e\n" +
+	"\aproject\x18\x04 \x03(\tB\x04\x80\xd3\x18\tR\aproject\x12\x16\n" +
+	"\x03job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\tR\x03jobB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_provenance_proto_rawDescOnce sync.Once
@@ -444,11 +531,12 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 	return file_volley_v1_provenance_proto_rawDescData
 }
 
-var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_volley_v1_provenance_proto_goTypes = []any{
 	(*Provenance)(nil),  // 0: volley.v1.Provenance
 	(*WatchedPath)(nil), // 1: volley.v1.WatchedPath
 	(*Upstream)(nil),    // 2: volley.v1.Upstream
+	(*NamedJob)(nil),    // 3: volley.v1.NamedJob
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
 	1, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
@@ -473,7 +561,7 @@ func file_volley_v1_provenance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_provenance_proto_rawDesc), len(file_volley_v1_provenance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

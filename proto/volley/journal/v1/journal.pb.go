@@ -102,6 +102,7 @@ type Entry struct {
 	//	*Entry_JobPin
 	//	*Entry_WorkerDrain
 	//	*Entry_Init
+	//	*Entry_SkipNumbers
 	//	*Entry_NodeDrain
 	//	*Entry_NodeResume
 	//	*Entry_NodeStop
@@ -317,6 +318,15 @@ func (x *Entry) GetInit() *Init {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Init); ok {
 			return x.Init
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetSkipNumbers() *SkipNumbers {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_SkipNumbers); ok {
+			return x.SkipNumbers
 		}
 	}
 	return nil
@@ -787,6 +797,10 @@ type Entry_Init struct {
 	Init *Init `protobuf:"bytes,13,opt,name=init,proto3,oneof"`
 }
 
+type Entry_SkipNumbers struct {
+	SkipNumbers *SkipNumbers `protobuf:"bytes,314,opt,name=skip_numbers,json=skipNumbers,proto3,oneof"`
+}
+
 type Entry_NodeDrain struct {
 	NodeDrain *NodeDrain `protobuf:"bytes,20,opt,name=node_drain,json=nodeDrain,proto3,oneof"`
 }
@@ -1003,6 +1017,8 @@ func (*Entry_JobPin) isEntry_Op() {}
 func (*Entry_WorkerDrain) isEntry_Op() {}
 
 func (*Entry_Init) isEntry_Op() {}
+
+func (*Entry_SkipNumbers) isEntry_Op() {}
 
 func (*Entry_NodeDrain) isEntry_Op() {}
 
@@ -1269,6 +1285,60 @@ func (x *Init) GetClusterId() string {
 	return ""
 }
 
+// SkipNumbers is the first entry after a restore. Jobs and leases get no smaller
+// numbers from here on: workers and stores may know those from after the backup.
+type SkipNumbers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NextJob       uint64                 `protobuf:"varint,1,opt,name=next_job,json=nextJob,proto3" json:"next_job,omitempty"`
+	NextLease     uint64                 `protobuf:"varint,2,opt,name=next_lease,json=nextLease,proto3" json:"next_lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipNumbers) Reset() {
+	*x = SkipNumbers{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipNumbers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipNumbers) ProtoMessage() {}
+
+func (x *SkipNumbers) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipNumbers.ProtoReflect.Descriptor instead.
+func (*SkipNumbers) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SkipNumbers) GetNextJob() uint64 {
+	if x != nil {
+		return x.NextJob
+	}
+	return 0
+}
+
+func (x *SkipNumbers) GetNextLease() uint64 {
+	if x != nil {
+		return x.NextLease
+	}
+	return 0
+}
+
 type Submit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *v1.JobSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1320,7 +1390,7 @@ type Submit struct {
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1402,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1415,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Submit) GetSpec() *v1.JobSpec {
@@ -1495,7 +1565,7 @@ type Depend struct {
 
 func (x *Depend) Reset() {
 	*x = Depend{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1577,7 @@ func (x *Depend) String() string {
 func (*Depend) ProtoMessage() {}
 
 func (x *Depend) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1590,7 @@ func (x *Depend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Depend.ProtoReflect.Descriptor instead.
 func (*Depend) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Depend) GetJob() uint64 {
@@ -1567,7 +1637,7 @@ type Reuse struct {
 
 func (x *Reuse) Reset() {
 	*x = Reuse{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1649,7 @@ func (x *Reuse) String() string {
 func (*Reuse) ProtoMessage() {}
 
 func (x *Reuse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1662,7 @@ func (x *Reuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reuse.ProtoReflect.Descriptor instead.
 func (*Reuse) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Reuse) GetFirst() uint64 {
@@ -1650,7 +1720,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1732,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1745,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Cancel) GetJob() uint64 {
@@ -1734,7 +1804,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1816,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1829,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Rerun) GetJob() uint64 {
@@ -1799,7 +1869,7 @@ type WorkerHello struct {
 
 func (x *WorkerHello) Reset() {
 	*x = WorkerHello{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1881,7 @@ func (x *WorkerHello) String() string {
 func (*WorkerHello) ProtoMessage() {}
 
 func (x *WorkerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1894,7 @@ func (x *WorkerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerHello.ProtoReflect.Descriptor instead.
 func (*WorkerHello) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WorkerHello) GetHello() *v1.Hello {
@@ -1848,7 +1918,7 @@ type WorkerReport struct {
 
 func (x *WorkerReport) Reset() {
 	*x = WorkerReport{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1930,7 @@ func (x *WorkerReport) String() string {
 func (*WorkerReport) ProtoMessage() {}
 
 func (x *WorkerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1943,7 @@ func (x *WorkerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerReport.ProtoReflect.Descriptor instead.
 func (*WorkerReport) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerReport) GetNodeId() string {
@@ -1919,7 +1989,7 @@ type WorkerLost struct {
 
 func (x *WorkerLost) Reset() {
 	*x = WorkerLost{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2001,7 @@ func (x *WorkerLost) String() string {
 func (*WorkerLost) ProtoMessage() {}
 
 func (x *WorkerLost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2014,7 @@ func (x *WorkerLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLost.ProtoReflect.Descriptor instead.
 func (*WorkerLost) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerLost) GetNodeId() string {
@@ -1987,7 +2057,7 @@ type WorkerLeft struct {
 
 func (x *WorkerLeft) Reset() {
 	*x = WorkerLeft{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2069,7 @@ func (x *WorkerLeft) String() string {
 func (*WorkerLeft) ProtoMessage() {}
 
 func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2082,7 @@ func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeft.ProtoReflect.Descriptor instead.
 func (*WorkerLeft) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerLeft) GetNodeId() string {
@@ -2050,7 +2120,7 @@ type WorkerDrain struct {
 
 func (x *WorkerDrain) Reset() {
 	*x = WorkerDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2132,7 @@ func (x *WorkerDrain) String() string {
 func (*WorkerDrain) ProtoMessage() {}
 
 func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2145,7 @@ func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDrain.ProtoReflect.Descriptor instead.
 func (*WorkerDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerDrain) GetNodeId() string {
@@ -2112,7 +2182,7 @@ type WorkerMachine struct {
 
 func (x *WorkerMachine) Reset() {
 	*x = WorkerMachine{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2194,7 @@ func (x *WorkerMachine) String() string {
 func (*WorkerMachine) ProtoMessage() {}
 
 func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2207,7 @@ func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerMachine.ProtoReflect.Descriptor instead.
 func (*WorkerMachine) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkerMachine) GetNodeId() string {
@@ -2186,7 +2256,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2268,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2281,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeDrain) GetNodeId() string {
@@ -2251,7 +2321,7 @@ type NodeResume struct {
 
 func (x *NodeResume) Reset() {
 	*x = NodeResume{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2333,7 @@ func (x *NodeResume) String() string {
 func (*NodeResume) ProtoMessage() {}
 
 func (x *NodeResume) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2346,7 @@ func (x *NodeResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResume.ProtoReflect.Descriptor instead.
 func (*NodeResume) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeResume) GetNodeId() string {
@@ -2298,7 +2368,7 @@ type NodeStop struct {
 
 func (x *NodeStop) Reset() {
 	*x = NodeStop{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2380,7 @@ func (x *NodeStop) String() string {
 func (*NodeStop) ProtoMessage() {}
 
 func (x *NodeStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2393,7 @@ func (x *NodeStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStop.ProtoReflect.Descriptor instead.
 func (*NodeStop) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeStop) GetNodeId() string {
@@ -2350,7 +2420,7 @@ type NodeForget struct {
 
 func (x *NodeForget) Reset() {
 	*x = NodeForget{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2432,7 @@ func (x *NodeForget) String() string {
 func (*NodeForget) ProtoMessage() {}
 
 func (x *NodeForget) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2445,7 @@ func (x *NodeForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeForget.ProtoReflect.Descriptor instead.
 func (*NodeForget) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeForget) GetNodeIds() []string {
@@ -2414,7 +2484,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2496,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2509,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -2524,7 +2594,7 @@ type DeviceChange struct {
 
 func (x *DeviceChange) Reset() {
 	*x = DeviceChange{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2606,7 @@ func (x *DeviceChange) String() string {
 func (*DeviceChange) ProtoMessage() {}
 
 func (x *DeviceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2619,7 @@ func (x *DeviceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceChange.ProtoReflect.Descriptor instead.
 func (*DeviceChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeviceChange) GetNodeId() string {
@@ -2586,7 +2656,7 @@ type DeviceCordon struct {
 
 func (x *DeviceCordon) Reset() {
 	*x = DeviceCordon{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2668,7 @@ func (x *DeviceCordon) String() string {
 func (*DeviceCordon) ProtoMessage() {}
 
 func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2681,7 @@ func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCordon.ProtoReflect.Descriptor instead.
 func (*DeviceCordon) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeviceCordon) GetNodeId() string {
@@ -2660,7 +2730,7 @@ type GangGrant struct {
 
 func (x *GangGrant) Reset() {
 	*x = GangGrant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2742,7 @@ func (x *GangGrant) String() string {
 func (*GangGrant) ProtoMessage() {}
 
 func (x *GangGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2755,7 @@ func (x *GangGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangGrant.ProtoReflect.Descriptor instead.
 func (*GangGrant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GangGrant) GetJob() uint64 {
@@ -2736,7 +2806,7 @@ type GangMember struct {
 
 func (x *GangMember) Reset() {
 	*x = GangMember{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2818,7 @@ func (x *GangMember) String() string {
 func (*GangMember) ProtoMessage() {}
 
 func (x *GangMember) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2831,7 @@ func (x *GangMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangMember.ProtoReflect.Descriptor instead.
 func (*GangMember) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GangMember) GetNodeId() string {
@@ -2801,7 +2871,7 @@ type GangRelease struct {
 
 func (x *GangRelease) Reset() {
 	*x = GangRelease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2883,7 @@ func (x *GangRelease) String() string {
 func (*GangRelease) ProtoMessage() {}
 
 func (x *GangRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2896,7 @@ func (x *GangRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangRelease.ProtoReflect.Descriptor instead.
 func (*GangRelease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GangRelease) GetJob() uint64 {
@@ -2879,7 +2949,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2891,7 +2961,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2904,7 +2974,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Preempt) GetLeaseId() uint64 {
@@ -2958,7 +3028,7 @@ type QueuePut struct {
 
 func (x *QueuePut) Reset() {
 	*x = QueuePut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3040,7 @@ func (x *QueuePut) String() string {
 func (*QueuePut) ProtoMessage() {}
 
 func (x *QueuePut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3053,7 @@ func (x *QueuePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePut.ProtoReflect.Descriptor instead.
 func (*QueuePut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueuePut) GetQueue() *v1.Queue {
@@ -3002,7 +3072,7 @@ type QueueDelete struct {
 
 func (x *QueueDelete) Reset() {
 	*x = QueueDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3014,7 +3084,7 @@ func (x *QueueDelete) String() string {
 func (*QueueDelete) ProtoMessage() {}
 
 func (x *QueueDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3027,7 +3097,7 @@ func (x *QueueDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueDelete.ProtoReflect.Descriptor instead.
 func (*QueueDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QueueDelete) GetName() string {
@@ -3049,7 +3119,7 @@ type LimitPut struct {
 
 func (x *LimitPut) Reset() {
 	*x = LimitPut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3061,7 +3131,7 @@ func (x *LimitPut) String() string {
 func (*LimitPut) ProtoMessage() {}
 
 func (x *LimitPut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3074,7 +3144,7 @@ func (x *LimitPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitPut.ProtoReflect.Descriptor instead.
 func (*LimitPut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LimitPut) GetLimit() *v1.Limit {
@@ -3108,7 +3178,7 @@ type LimitDelete struct {
 
 func (x *LimitDelete) Reset() {
 	*x = LimitDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3190,7 @@ func (x *LimitDelete) String() string {
 func (*LimitDelete) ProtoMessage() {}
 
 func (x *LimitDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3203,7 @@ func (x *LimitDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitDelete.ProtoReflect.Descriptor instead.
 func (*LimitDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LimitDelete) GetName() string {
@@ -3162,7 +3232,7 @@ type LimitReserve struct {
 
 func (x *LimitReserve) Reset() {
 	*x = LimitReserve{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3174,7 +3244,7 @@ func (x *LimitReserve) String() string {
 func (*LimitReserve) ProtoMessage() {}
 
 func (x *LimitReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3257,7 @@ func (x *LimitReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitReserve.ProtoReflect.Descriptor instead.
 func (*LimitReserve) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LimitReserve) GetLedgers() []*LimitLedger {
@@ -3221,7 +3291,7 @@ type LimitTally struct {
 
 func (x *LimitTally) Reset() {
 	*x = LimitTally{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3303,7 @@ func (x *LimitTally) String() string {
 func (*LimitTally) ProtoMessage() {}
 
 func (x *LimitTally) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3316,7 @@ func (x *LimitTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTally.ProtoReflect.Descriptor instead.
 func (*LimitTally) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LimitTally) GetLimit() string {
@@ -3292,7 +3362,7 @@ type LimitTotals struct {
 
 func (x *LimitTotals) Reset() {
 	*x = LimitTotals{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3374,7 @@ func (x *LimitTotals) String() string {
 func (*LimitTotals) ProtoMessage() {}
 
 func (x *LimitTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3387,7 @@ func (x *LimitTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTotals.ProtoReflect.Descriptor instead.
 func (*LimitTotals) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LimitTotals) GetGranted() uint64 {
@@ -3393,7 +3463,7 @@ type LimitLedger struct {
 
 func (x *LimitLedger) Reset() {
 	*x = LimitLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3475,7 @@ func (x *LimitLedger) String() string {
 func (*LimitLedger) ProtoMessage() {}
 
 func (x *LimitLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3488,7 @@ func (x *LimitLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitLedger.ProtoReflect.Descriptor instead.
 func (*LimitLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LimitLedger) GetLimit() string {
@@ -3506,7 +3576,7 @@ type RateLedger struct {
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3588,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3601,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -3597,7 +3667,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3609,7 +3679,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3622,7 +3692,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -3672,7 +3742,7 @@ type ResumePostponed struct {
 
 func (x *ResumePostponed) Reset() {
 	*x = ResumePostponed{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3684,7 +3754,7 @@ func (x *ResumePostponed) String() string {
 func (*ResumePostponed) ProtoMessage() {}
 
 func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3697,7 +3767,7 @@ func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumePostponed.ProtoReflect.Descriptor instead.
 func (*ResumePostponed) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResumePostponed) GetJob() uint64 {
@@ -3726,7 +3796,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3808,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3821,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -3779,7 +3849,7 @@ type JobPin struct {
 
 func (x *JobPin) Reset() {
 	*x = JobPin{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +3861,7 @@ func (x *JobPin) String() string {
 func (*JobPin) ProtoMessage() {}
 
 func (x *JobPin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +3874,7 @@ func (x *JobPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
 func (*JobPin) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JobPin) GetJob() uint64 {
@@ -3834,7 +3904,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3916,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3929,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -3918,7 +3988,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3930,7 +4000,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3943,7 +4013,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4402,7 +4472,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4484,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4497,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4482,7 +4552,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4564,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4577,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4587,7 +4657,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4669,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +4682,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4720,7 +4790,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4732,7 +4802,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4745,7 +4815,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -4828,7 +4898,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4840,7 +4910,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4853,7 +4923,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -4907,7 +4977,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +4989,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5002,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -4953,7 +5023,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4965,7 +5035,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4978,7 +5048,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5016,7 +5086,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5028,7 +5098,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5111,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5165,7 +5235,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5177,7 +5247,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5190,7 +5260,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5602,7 +5672,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5614,7 +5684,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5627,7 +5697,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5682,7 +5752,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5694,7 +5764,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5707,7 +5777,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -5799,7 +5869,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +5881,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +5894,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -5952,7 +6022,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5964,7 +6034,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5977,7 +6047,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6065,7 +6135,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +6147,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +6160,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6187,7 +6257,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6269,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6282,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6263,7 +6333,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6275,7 +6345,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6288,7 +6358,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6436,7 +6506,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6448,7 +6518,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6461,7 +6531,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6509,7 +6579,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +6591,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +6604,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6554,7 +6624,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6636,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6649,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6596,7 +6666,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xb2\x1e\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xfe\x1e\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6616,7 +6686,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05purge\x18\v \x01(\v2\x18.volley.journal.v1.PurgeH\x00R\x05purge\x12;\n" +
 	"\ajob_pin\x18\xd4\x02 \x01(\v2\x19.volley.journal.v1.JobPinB\x04\x80\xd3\x18\tH\x00R\x06jobPin\x12C\n" +
 	"\fworker_drain\x18\f \x01(\v2\x1e.volley.journal.v1.WorkerDrainH\x00R\vworkerDrain\x12-\n" +
-	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12=\n" +
+	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12J\n" +
+	"\fskip_numbers\x18\xba\x02 \x01(\v2\x1e.volley.journal.v1.SkipNumbersB\x04\x80\xd3\x18\tH\x00R\vskipNumbers\x12=\n" +
 	"\n" +
 	"node_drain\x18\x14 \x01(\v2\x1c.volley.journal.v1.NodeDrainH\x00R\tnodeDrain\x12@\n" +
 	"\vnode_resume\x18\x15 \x01(\v2\x1d.volley.journal.v1.NodeResumeH\x00R\n" +
@@ -6684,7 +6755,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xc1\x06\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"S\n" +
+	"\vSkipNumbers\x12\x1f\n" +
+	"\bnext_job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\anextJob\x12#\n" +
+	"\n" +
+	"next_lease\x18\x02 \x01(\x04B\x04\x80\xd3\x18\tR\tnextLease\"\xc1\x06\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -7166,252 +7241,254 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
 	(*StoreRows)(nil),             // 2: volley.journal.v1.StoreRows
 	(*StoreOutputs)(nil),          // 3: volley.journal.v1.StoreOutputs
 	(*Init)(nil),                  // 4: volley.journal.v1.Init
-	(*Submit)(nil),                // 5: volley.journal.v1.Submit
-	(*Depend)(nil),                // 6: volley.journal.v1.Depend
-	(*Reuse)(nil),                 // 7: volley.journal.v1.Reuse
-	(*Cancel)(nil),                // 8: volley.journal.v1.Cancel
-	(*Rerun)(nil),                 // 9: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),           // 10: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),          // 11: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),            // 12: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),            // 13: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),           // 14: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),         // 15: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),             // 16: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),            // 17: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),              // 18: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),            // 19: volley.journal.v1.NodeForget
-	(*Grant)(nil),                 // 20: volley.journal.v1.Grant
-	(*DeviceChange)(nil),          // 21: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),          // 22: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),             // 23: volley.journal.v1.GangGrant
-	(*GangMember)(nil),            // 24: volley.journal.v1.GangMember
-	(*GangRelease)(nil),           // 25: volley.journal.v1.GangRelease
-	(*Preempt)(nil),               // 26: volley.journal.v1.Preempt
-	(*QueuePut)(nil),              // 27: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),           // 28: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),              // 29: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),           // 30: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),          // 31: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),            // 32: volley.journal.v1.LimitTally
-	(*LimitTotals)(nil),           // 33: volley.journal.v1.LimitTotals
-	(*LimitLedger)(nil),           // 34: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),            // 35: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 36: volley.journal.v1.LeaseUses
-	(*ResumePostponed)(nil),       // 37: volley.journal.v1.ResumePostponed
-	(*TakeBack)(nil),              // 38: volley.journal.v1.TakeBack
-	(*JobPin)(nil),                // 39: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 40: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 41: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 42: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 43: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 44: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 45: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 46: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 47: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 48: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 49: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 50: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 51: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 52: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 53: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 54: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 55: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 56: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 57: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 58: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 59: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 60: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 61: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 62: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 63: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 64: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 65: volley.v1.Image
-	(*v1.Share)(nil),              // 66: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 67: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 68: volley.v1.Quota
-	(*v1.Subject)(nil),            // 69: volley.v1.Subject
-	(*KeepRoom)(nil),              // 70: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 71: volley.v1.Definition
-	(*v1.Pool)(nil),               // 72: volley.v1.Pool
-	(*v1.Launch)(nil),             // 73: volley.v1.Launch
-	(*LaunchChange)(nil),          // 74: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 75: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 76: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 77: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 78: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 79: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 80: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 81: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 82: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 83: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 84: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 85: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 86: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 87: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 88: volley.v1.Hello
-	(*v1.Report)(nil),             // 89: volley.v1.Report
-	(*v1.Machine)(nil),            // 90: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 91: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 92: volley.v1.Queue
-	(*v1.Limit)(nil),              // 93: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 94: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 95: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 96: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 97: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 98: volley.v1.Pause
-	(*Outbox)(nil),                // 99: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 100: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 101: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 102: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 103: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 104: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 105: volley.v1.PostponedTasks
-	(*SnapshotGrowth)(nil),        // 106: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 107: volley.journal.v1.SnapshotTaskMetrics
+	(*SkipNumbers)(nil),           // 5: volley.journal.v1.SkipNumbers
+	(*Submit)(nil),                // 6: volley.journal.v1.Submit
+	(*Depend)(nil),                // 7: volley.journal.v1.Depend
+	(*Reuse)(nil),                 // 8: volley.journal.v1.Reuse
+	(*Cancel)(nil),                // 9: volley.journal.v1.Cancel
+	(*Rerun)(nil),                 // 10: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),           // 11: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),          // 12: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),            // 13: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),            // 14: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),           // 15: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),         // 16: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),             // 17: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),            // 18: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),              // 19: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),            // 20: volley.journal.v1.NodeForget
+	(*Grant)(nil),                 // 21: volley.journal.v1.Grant
+	(*DeviceChange)(nil),          // 22: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),          // 23: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),             // 24: volley.journal.v1.GangGrant
+	(*GangMember)(nil),            // 25: volley.journal.v1.GangMember
+	(*GangRelease)(nil),           // 26: volley.journal.v1.GangRelease
+	(*Preempt)(nil),               // 27: volley.journal.v1.Preempt
+	(*QueuePut)(nil),              // 28: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),           // 29: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),              // 30: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),           // 31: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),          // 32: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),            // 33: volley.journal.v1.LimitTally
+	(*LimitTotals)(nil),           // 34: volley.journal.v1.LimitTotals
+	(*LimitLedger)(nil),           // 35: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),            // 36: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 37: volley.journal.v1.LeaseUses
+	(*ResumePostponed)(nil),       // 38: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 39: volley.journal.v1.TakeBack
+	(*JobPin)(nil),                // 40: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 41: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 42: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 43: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 44: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 45: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 46: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 47: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 48: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 49: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 50: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 51: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 52: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 53: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 54: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 55: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 56: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 57: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 58: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 59: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 60: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 61: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 62: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 63: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 64: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 65: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 66: volley.v1.Image
+	(*v1.Share)(nil),              // 67: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 68: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 69: volley.v1.Quota
+	(*v1.Subject)(nil),            // 70: volley.v1.Subject
+	(*KeepRoom)(nil),              // 71: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 72: volley.v1.Definition
+	(*v1.Pool)(nil),               // 73: volley.v1.Pool
+	(*v1.Launch)(nil),             // 74: volley.v1.Launch
+	(*LaunchChange)(nil),          // 75: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 76: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 77: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 78: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 79: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 80: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 81: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 82: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 83: volley.journal.v1.AddRecords
+	(*v1.JobSpec)(nil),            // 84: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 85: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 86: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 87: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 88: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 89: volley.v1.Hello
+	(*v1.Report)(nil),             // 90: volley.v1.Report
+	(*v1.Machine)(nil),            // 91: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 92: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 93: volley.v1.Queue
+	(*v1.Limit)(nil),              // 94: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 95: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 96: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 97: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 98: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 99: volley.v1.Pause
+	(*Outbox)(nil),                // 100: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 101: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 102: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 103: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 104: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 105: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 106: volley.v1.PostponedTasks
+	(*SnapshotGrowth)(nil),        // 107: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 108: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
-	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
-	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
-	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	61,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
-	10,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	11,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	12,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	13,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	20,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	38,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	40,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	39,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	14,  // 13: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	6,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
+	9,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
+	10,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
+	62,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	11,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	12,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	13,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	14,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	21,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	39,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	41,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	40,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	15,  // 13: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	4,   // 14: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	16,  // 15: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	17,  // 16: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	18,  // 17: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	19,  // 18: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	21,  // 19: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	22,  // 20: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	23,  // 21: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	25,  // 22: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	26,  // 23: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	62,  // 24: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	63,  // 25: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	27,  // 26: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28,  // 27: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29,  // 28: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30,  // 29: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31,  // 30: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	36,  // 31: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	37,  // 32: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	15,  // 33: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 34: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 35: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	64,  // 36: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	65,  // 37: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	60,  // 38: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	66,  // 39: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	67,  // 40: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	68,  // 41: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	69,  // 42: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	70,  // 43: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	71,  // 44: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	72,  // 45: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	73,  // 46: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	74,  // 47: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	75,  // 48: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	76,  // 49: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	77,  // 50: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	78,  // 51: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	79,  // 52: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	80,  // 53: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	81,  // 54: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	81,  // 55: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	82,  // 56: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	83,  // 57: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,   // 58: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,   // 59: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	84,  // 60: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	85,  // 61: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	77,  // 62: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	86,  // 63: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	87,  // 64: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	84,  // 65: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	88,  // 66: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	89,  // 67: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	90,  // 68: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	91,  // 69: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24,  // 70: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	92,  // 71: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	93,  // 72: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	34,  // 73: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32,  // 74: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	94,  // 75: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	33,  // 76: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	95,  // 77: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	35,  // 78: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	96,  // 79: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	97,  // 80: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	98,  // 81: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	43,  // 82: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	44,  // 83: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	50,  // 84: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	55,  // 85: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	57,  // 86: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	59,  // 87: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	47,  // 88: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	48,  // 89: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	45,  // 90: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	99,  // 91: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	100, // 92: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	65,  // 93: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	66,  // 94: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	67,  // 95: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	68,  // 96: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	42,  // 97: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	101, // 98: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	71,  // 99: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	72,  // 100: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	102, // 101: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	76,  // 102: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	78,  // 103: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	79,  // 104: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	80,  // 105: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	81,  // 106: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	103, // 107: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	88,  // 108: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	49,  // 109: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	46,  // 110: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	104, // 111: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	92,  // 112: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	93,  // 113: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	34,  // 114: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32,  // 115: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	83,  // 116: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,   // 117: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	53,  // 118: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	84,  // 119: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	54,  // 120: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	52,  // 121: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	51,  // 122: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	105, // 123: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	106, // 124: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	56,  // 125: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	107, // 126: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	58,  // 127: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	58,  // 128: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	129, // [129:129] is the sub-list for method output_type
-	129, // [129:129] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	5,   // 15: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
+	17,  // 16: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	18,  // 17: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	19,  // 18: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	20,  // 19: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	22,  // 20: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	23,  // 21: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	24,  // 22: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	26,  // 23: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	27,  // 24: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	63,  // 25: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	64,  // 26: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	28,  // 27: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	29,  // 28: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	30,  // 29: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	31,  // 30: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	32,  // 31: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	37,  // 32: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	38,  // 33: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	16,  // 34: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 35: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 36: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	65,  // 37: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	66,  // 38: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	61,  // 39: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	67,  // 40: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	68,  // 41: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	69,  // 42: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	70,  // 43: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	71,  // 44: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	72,  // 45: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	73,  // 46: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	74,  // 47: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	75,  // 48: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	76,  // 49: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	77,  // 50: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	78,  // 51: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	79,  // 52: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	80,  // 53: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	81,  // 54: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	82,  // 55: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	82,  // 56: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	83,  // 57: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	84,  // 58: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	7,   // 59: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	8,   // 60: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	85,  // 61: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	86,  // 62: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	78,  // 63: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	87,  // 64: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	88,  // 65: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	85,  // 66: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	89,  // 67: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	90,  // 68: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	91,  // 69: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	92,  // 70: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	25,  // 71: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	93,  // 72: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	94,  // 73: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	35,  // 74: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	33,  // 75: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	95,  // 76: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 77: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	96,  // 78: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	36,  // 79: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	97,  // 80: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	98,  // 81: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	99,  // 82: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	44,  // 83: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	45,  // 84: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	51,  // 85: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	56,  // 86: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	58,  // 87: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	60,  // 88: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	48,  // 89: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	49,  // 90: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	46,  // 91: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	100, // 92: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	101, // 93: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	66,  // 94: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	67,  // 95: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	68,  // 96: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	69,  // 97: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	43,  // 98: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	102, // 99: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	72,  // 100: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	73,  // 101: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	103, // 102: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	77,  // 103: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	79,  // 104: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	80,  // 105: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	81,  // 106: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	82,  // 107: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	104, // 108: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	89,  // 109: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	50,  // 110: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	47,  // 111: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	105, // 112: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	93,  // 113: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	94,  // 114: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	35,  // 115: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	33,  // 116: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	84,  // 117: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	7,   // 118: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	54,  // 119: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	85,  // 120: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	55,  // 121: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	53,  // 122: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52,  // 123: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	106, // 124: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	107, // 125: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	57,  // 126: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	108, // 127: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	59,  // 128: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	59,  // 129: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	130, // [130:130] is the sub-list for method output_type
+	130, // [130:130] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7442,6 +7519,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_JobPin)(nil),
 		(*Entry_WorkerDrain)(nil),
 		(*Entry_Init)(nil),
+		(*Entry_SkipNumbers)(nil),
 		(*Entry_NodeDrain)(nil),
 		(*Entry_NodeResume)(nil),
 		(*Entry_NodeStop)(nil),
@@ -7488,12 +7566,12 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_DefinitionsPurge)(nil),
 		(*Entry_AddRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[7].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[41].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[17].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[27].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[42].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7523,15 +7601,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[49].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[58].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -41,8 +41,10 @@ type ScheduleChange struct {
 	// New runs of the timetable must each be later than the last.
 	Runs           []*v1.ScheduleRun `protobuf:"bytes,9,rep,name=runs,proto3" json:"runs,omitempty"`
 	TimetableError string            `protobuf:"bytes,10,opt,name=timetable_error,json=timetableError,proto3" json:"timetable_error,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The schedule's spec, with other JobSpec.named_jobs.
+	Spec          *v1.JobSpec `protobuf:"bytes,11,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScheduleChange) Reset() {
@@ -145,11 +147,18 @@ func (x *ScheduleChange) GetTimetableError() string {
 	return ""
 }
 
+func (x *ScheduleChange) GetSpec() *v1.JobSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
 var File_volley_journal_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	" volley/journal/v1/schedule.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x18volley/v1/schedule.proto\"\xed\x02\n" +
+	" volley/journal/v1/schedule.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x18volley/v1/schedule.proto\"\x9b\x03\n" +
 	"\x0eScheduleChange\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04user\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x12 \n" +
@@ -161,7 +170,8 @@ const file_volley_journal_v1_schedule_proto_rawDesc = "" +
 	"\adequeue\x18\b \x01(\bB\x04\x80\xd3\x18\bR\adequeue\x120\n" +
 	"\x04runs\x18\t \x03(\v2\x16.volley.v1.ScheduleRunB\x04\x80\xd3\x18\bR\x04runs\x12-\n" +
 	"\x0ftimetable_error\x18\n" +
-	" \x01(\tB\x04\x80\xd3\x18\bR\x0etimetableErrorB\t\n" +
+	" \x01(\tB\x04\x80\xd3\x18\bR\x0etimetableError\x12,\n" +
+	"\x04spec\x18\v \x01(\v2\x12.volley.v1.JobSpecB\x04\x80\xd3\x18\tR\x04specB\t\n" +
 	"\a_pausedBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
@@ -180,14 +190,16 @@ var file_volley_journal_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInf
 var file_volley_journal_v1_schedule_proto_goTypes = []any{
 	(*ScheduleChange)(nil), // 0: volley.journal.v1.ScheduleChange
 	(*v1.ScheduleRun)(nil), // 1: volley.v1.ScheduleRun
+	(*v1.JobSpec)(nil),     // 2: volley.v1.JobSpec
 }
 var file_volley_journal_v1_schedule_proto_depIdxs = []int32{
 	1, // 0: volley.journal.v1.ScheduleChange.runs:type_name -> volley.v1.ScheduleRun
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 1: volley.journal.v1.ScheduleChange.spec:type_name -> volley.v1.JobSpec
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_schedule_proto_init() }
