@@ -33,6 +33,7 @@ var checkout = flag.String("source", "", "record the Go API of the release that 
 var guardedPackages = map[string][]string{
 	"64990c2":  {"./client", "./coordinator", "./proto/volley/v1", "./sharding", "./worker"},
 	"a31f7938": {"./..."},
+	"c7b37c11": {"./..."},
 }
 
 // TestGoAPI has apidiff compare the packages that other programs can import with those of each release.

@@ -16,7 +16,7 @@ import (
 var samples = map[string]string{
 	"bool": "false", "duration": "1h30m", "float64": "0.5", "int": "-1", "int64": "-1", "rate": "600/1m", "string": "text",
 	"stringArray": "a=b", "stringSlice": "a,b", "uint32": "4294967295", "uint64": "18446744073709551615",
-	"boolfunc": "false", "int32": "-1", "number": "8",
+	"boolfunc": "false", "int32": "-1", "number": "8", "func": "2",
 }
 
 // samplesByName are for flags whose type does not say what they take.

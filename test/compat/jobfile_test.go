@@ -56,7 +56,7 @@ func collectKeys(used map[string]bool, path string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for key, member := range v {
-			if path == ".sweep.params" {
+			if path == ".sweep.params" || path == ".steps" {
 				key = "NAME"
 			}
 			collectKeys(used, path+"."+key, member)

@@ -14,7 +14,7 @@ import (
 )
 
 // releases are the commits that today's program is held to. Each has a folder in testdata.
-var releases = []string{"64990c2", "a31f7938"}
+var releases = []string{"64990c2", "a31f7938", "c7b37c11"}
 
 var recorded = flag.String("record", "", "run the `program` of a release in place of today's, and record its answers")
 
@@ -53,6 +53,22 @@ func run(m *testing.M) (int, error) {
 func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
 	for _, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, release)
+		})
+	}
+}
+
+// forEachReleaseWith is forEachRelease for those whose folder has this file.
+func forEachReleaseWith(t *testing.T, file string, test func(t *testing.T, release string)) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join("testdata", "*", file))
+	if len(paths) == 0 {
+		t.Fatalf("no release has %s: %v", file, err)
+	}
+	for _, path := range paths {
+		release := filepath.Base(filepath.Dir(path))
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)

@@ -33,18 +33,18 @@ func TestStoredServers(t *testing.T) {
 // TestStoredBackup begins a cluster with a backup that the release made.
 func TestStoredBackup(t *testing.T) {
 	t.Parallel()
-	runScript(t, "64990c2", "backup")
+	forEachReleaseWith(t, "backup.bin", func(t *testing.T, release string) { runScript(t, release, "backup") })
 }
 
-// TestStoredProject goes on with the work of a project whose .volley has journal format 7.
+// TestStoredProject goes on with the work of a project whose .volley a release wrote.
 func TestStoredProject(t *testing.T) {
 	t.Parallel()
-	runScript(t, "a31f7938", "project")
+	forEachReleaseWith(t, "project.tar.gz", func(t *testing.T, release string) { runScript(t, release, "project") })
 }
 
 // runScript runs testdata/RELEASE/script/NAME.txt, with the stored directories in $STORED. Beside the
-// commands of testscript it has those of answers, and `await ARGS…`, which repeats `volley
-// ARGS…` until it succeeds. The condition [recording] holds while the release runs it.
+// commands of testscript it has those of answers, `await ARGS…`, which repeats `volley ARGS…` until it succeeds,
+// and `await-text TEXT FILE`. The condition [recording] holds while the release runs it.
 func runScript(t *testing.T, release, name string) {
 	t.Helper()
 	testdata, err := filepath.Abs(filepath.Join("testdata", release))
@@ -78,6 +78,12 @@ func runScript(t *testing.T, release, name string) {
 			"ignore": answers.ignore,
 			"await": func(ts *testscript.TestScript, _ bool, args []string) {
 				waittest.Until(t, fmt.Sprint("volley ", args), func() bool { return ts.Exec("volley", args...) == nil })
+			},
+			"await-text": func(ts *testscript.TestScript, _ bool, args []string) {
+				waittest.Until(t, args[0]+" in "+args[1], func() bool {
+					text, err := os.ReadFile(ts.MkAbs(args[1]))
+					return err == nil && bytes.Contains(text, []byte(args[0]))
+				})
 			},
 		},
 	})
