@@ -353,8 +353,7 @@ func (m *coordinatorService) BackupCoordinator(_ *volleyv1.BackupCoordinatorRequ
 	if r == nil {
 		return errStandalone
 	}
-	// Task results exist nowhere else, and those of a map need its data set. Input files can be uploaded again.
-	// They are listed before and after the journal, whose jobs may be removed or run again while it is sent.
+	// The blobs are listed before and after the journal, whose jobs may be removed or run again while it is sent.
 	before, err := m.outputs.Digests(stream.Context())
 	if err != nil {
 		return memberError(err)

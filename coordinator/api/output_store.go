@@ -31,10 +31,14 @@ func (s *OutputStore) PutBlob(ctx context.Context, parts ...[]byte) ([]byte, err
 	return s.store.PutBlob(ctx, parts...)
 }
 
-// Digests returns the digests of the blobs that hold outputs, rows and the data sets of maps.
+// Digests returns the digests of the blobs that a backup holds: outputs, rows, the data sets of maps, and the
+// files of work that is yet to run.
 func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 	outputs, err := s.blobs.OutputBlobs(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := addBlobsOfPendingWork(ctx, s.blobs.engine, outputs); err != nil {
 		return nil, err
 	}
 	return s.store.Digests(ctx, outputs)

@@ -78,6 +78,28 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 }
 
+func TestRestoreAndAppend(t *testing.T) {
+	t.Parallel()
+	for _, snapshot := range []bool{false, true} {
+		backup, want := backedUp(t, snapshot)
+		dir := filepath.Join(t.TempDir(), "new")
+		last := func(journal.BackupInfo) (uint32, []byte, error) { return 2, []byte("last"), nil }
+		if _, err := journal.RestoreAndAppend(dir, "x", "127.0.0.1:7480", bytes.NewReader(backup), last); err != nil {
+			t.Fatal(err)
+		}
+		j, err := journal.OpenRaft(journal.RaftConfig{Dir: dir, NodeID: "x", Formats: journal.Formats{Min: 1, Max: 2}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = j.Close() }) // its error is tested elsewhere
+		_, got := awaitKind(t, j, journal.EventLeading)
+		want = append(want, journal.Record{Index: want[len(want)-1].Index + 3, Data: []byte("last")})
+		if d := cmp.Diff(want, got); d != "" {
+			t.Fatalf("(-want +restored)\n%.2000s", d)
+		}
+	}
+}
+
 // TestBackupDamaged: a backup with any bit flipped or any end missing is refused,
 // and nothing is left of the attempt.
 func TestBackupDamaged(t *testing.T) {

@@ -71,6 +71,26 @@ func (t *restorer) record(l *raft.Log) error {
 	return t.flush()
 }
 
+// appendLast adds a record of the caller's after those of the backup, as a leader of the next term would.
+func (t *restorer) appendLast(info BackupInfo, last LastRecord) error {
+	format, data, err := last(info)
+	if err != nil {
+		return err
+	}
+	claim, term := info.LastIndex+1, t.term+1
+	for i, l := range []*raft.Log{
+		{Extensions: encodeExt(extClaim, newNonce())},
+		{Extensions: encodeExt(extFormat, uint64(format))},
+		{Extensions: encodeExt(extRecord, claim), Data: data},
+	} {
+		l.Type, l.Index, l.Term = raft.LogCommand, claim+uint64(i), term
+		if err := t.record(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (t *restorer) flush() error {
 	if len(t.batch) == 0 {
 		return nil
@@ -112,6 +132,14 @@ func (t *restorer) close() error {
 // The other nodes of the old cluster must not be started again: there would be
 // two clusters with the same identity.
 func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
+	return RestoreAndAppend(dir, node, addr, r, nil)
+}
+
+// LastRecord makes the record that follows those of a backup, and names its format.
+type LastRecord func(BackupInfo) (format uint32, data []byte, err error)
+
+// RestoreAndAppend is Restore for a journal that must never be opened without one more record. last may be nil.
+func RestoreAndAppend(dir, node, addr string, r io.Reader, last LastRecord) (info BackupInfo, err error) {
 	if err := checkNode(node, addr); err != nil {
 		return info, fmt.Errorf("restore: %w", err)
 	}
@@ -139,6 +167,9 @@ func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
 	go func() { // the store may end this goroutine
 		defer close(result)
 		info, err := readBackup(r, to)
+		if err == nil && last != nil {
+			err = to.appendLast(info, last)
+		}
 		if err == nil {
 			err = to.finish()
 		}

@@ -22,7 +22,7 @@ type JobIndex struct {
 	byUser  map[string]*sharding.Set
 	queues  map[string]*QueueCounts
 
-	withRecords, holdingResults, dependingOnTasks, usingLimits sharding.Set
+	withRecords, holdingResults, dependingOnTasks, usingLimits, flows sharding.Set
 	// companions have not ended; waitingCompanions are those of them without a lease.
 	companions, waitingCompanions sharding.Set
 	// reusedRuns counts, by job, the origins of other jobs that name it.
@@ -110,6 +110,9 @@ func (x *JobIndex) Queues() map[string]QueueCounts {
 
 // add enters what never changes of a job.
 func (x *JobIndex) add(j *Job) {
+	if j.Spec.GetFlow() != nil {
+		x.flows.Add(j.ID)
+	}
 	x.all.Add(j.ID)
 	if x.byUser[j.User] == nil {
 		x.byUser[j.User] = new(sharding.Set)
@@ -124,6 +127,7 @@ func (x *JobIndex) add(j *Job) {
 
 // remove forgets a job that has ended.
 func (x *JobIndex) remove(j *Job) {
+	x.flows.Remove(j.ID)
 	for _, set := range []*sharding.Set{&x.all, &x.byState[j.indexedState], x.byUser[j.User], &x.withRecords, &x.holdingResults, &x.dependingOnTasks} {
 		set.Remove(j.ID)
 	}

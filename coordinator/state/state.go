@@ -215,6 +215,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		}
 		s.clusterID = op.Init.GetClusterId()
 		return Result{}, nil
+	case *journalv1.Entry_SkipNumbers:
+		return Result{}, skipNumbers(s, op.SkipNumbers)
 	case *journalv1.Entry_Submit:
 		if op.Submit.GetFiring() != nil {
 			return s.schedules.submitRun(op.Submit)
@@ -751,6 +753,10 @@ func (s *State) LiveJobs() int { return s.lifecycle.live }
 
 // JobsNamed lists the jobs of a name, oldest first.
 func (s *State) JobsNamed(name string) []uint64 { return s.jobs.byName.jobs(name) }
+
+// JobsNamedByStoredWork returns the jobs that schedules and unfinished flows name, each with one of those, as
+// in `schedule "nightly"`. Its cost grows with the schedules and flows.
+func (s *State) JobsNamedByStoredWork() map[uint64]string { return jobsNamedByStoredWork(s) }
 
 // JobByKey finds a job by its idempotency key.
 func (s *State) JobByKey(key string) (uint64, bool) {
