@@ -75,7 +75,10 @@ func newIdentityRevokeCommand(a *app) *cobra.Command {
 
 IDENTITY is role/name and revokes all current certificates of that name; a new token
 can grant the name again. SERIAL (see volley identity ls -o wide) does the same if it
-is the name's newest certificate, and otherwise revokes only that one.`,
+is the name's newest certificate, and otherwise revokes only that one.
+
+The command lists the schedules, flows and AWS keys that this stops. The schedules and
+flows of a revoked name go on when it has a new token, with the groups of that token.`,
 		Example: "  volley identity revoke worker/gpu-3",
 		Args:    cobra.ExactArgs(1),
 
@@ -92,12 +95,30 @@ is the name's newest certificate, and otherwise revokes only that one.`,
 				}
 				if i := r.GetIdentity(); i != nil || req.GetSerial() == "" {
 					a.printf("%s is revoked\n", render.Clean(cmp.Or(req.GetRole(), i.GetRole())+"/"+cmp.Or(req.GetName(), i.GetName())))
+					printStoppedWork(a, r, "when the name has a new token of this role")
 					return nil
 				}
 				a.printf("certificate %s is revoked\n", render.Clean(args[0]))
+				printStoppedWork(a, r, "only if their owner creates them again")
 				fmt.Fprintln(a.err, "it is not the newest certificate of any identity: if it was renewed, the newer one is still valid; `volley identity revoke ROLE/NAME` revokes all of them")
 				return nil
 			})
 		},
+	}
+}
+
+// printStoppedWork lists what a revocation has stopped. goesOn says when schedules and flows continue.
+func printStoppedWork(a *app, r *volleyv1.RevokeResponse, goesOn string) {
+	for _, name := range r.GetStoppedSchedules() {
+		a.printf("  schedule %s submits no more jobs\n", render.Clean(strings.TrimPrefix(name, "/")))
+	}
+	for _, flow := range r.GetStoppedFlows() {
+		a.printf("  flow %s starts no more steps\n", render.Clean(flow))
+	}
+	for _, id := range r.GetRevokedAwsKeys() {
+		a.printf("  AWS key %s is revoked\n", render.Clean(id))
+	}
+	if len(r.GetStoppedSchedules())+len(r.GetStoppedFlows()) > 0 {
+		fmt.Fprintf(a.err, "schedules and flows go on %s; `volley schedule rm` and `volley cancel` end them for good\n", goesOn)
 	}
 }

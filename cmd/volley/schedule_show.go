@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -119,6 +120,7 @@ func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
 	if runs := s.GetQueued(); len(runs) > 0 {
 		f.add("queued", "%s, from %s to %s", render.Plural(len(runs), "run"), runs[0].GetDay(), runs[len(runs)-1].GetDay())
 	}
+	addNamedJobFacts(f, spec)
 	var copied []*volleyv1.Input
 	hasMap := false
 	for _, step := range slices.Concat([]*volleyv1.FlowStep{{Spec: spec}}, spec.GetFlow().GetSteps()) {
@@ -137,6 +139,24 @@ func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
 		f.add("records", "read anew for each run, which runs all of them")
 	}
 	return f
+}
+
+// addNamedJobFacts says whose jobs the names in a schedule mean.
+func addNamedJobFacts(f *facts, spec *volleyv1.JobSpec) {
+	var lines []string
+	for _, part := range state.SpecAndSteps(spec) {
+		for _, named := range part.GetNamedJobs() {
+			line := "the newest job " + named.GetName()
+			if named.GetUser() != "" {
+				line += " of " + named.GetUser()
+			}
+			lines = append(lines, line+" from "+named.GetSubmitDir())
+		}
+	}
+	slices.Sort(lines)
+	for _, line := range slices.Compact(lines) {
+		f.add("needs", "%s", render.Clean(line))
+	}
 }
 
 func addNextRunFacts(f *facts, s *volleyv1.ScheduleStatus) {

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -26,27 +23,31 @@ func submitterOf(ctx context.Context, who request.Caller) *volleyv1.Submitter {
 	return by
 }
 
-// actAs returns a context with those rights of a submitter that they still have. That the certificate expires takes
+// actAs returns a context with the rights that a submitter has by now. That the certificate expires takes
 // none: a schedule has to run while its owner is away.
 func actAs(ctx context.Context, eng Engine, by *volleyv1.Submitter) (context.Context, error) {
 	id := pki.Identity{Role: pki.Role(by.GetRole()), Name: by.GetUser(), Serial: by.GetSerial(), Issued: time.UnixMilli(by.GetIssuedAt())}
 	if id.Role == "" {
 		return auth.WithIdentity(ctx, id), nil
 	}
-	var known *state.Identity
-	isRevoked := false
-	err := eng.View(ctx, func(st *state.State) {
-		known = st.Access().Identity(state.IdentityName{Role: by.GetRole(), Name: by.GetUser()})
-		isRevoked = wasRevoked(st, id) || known != nil && st.Access().SerialRevoked(known.Serial)
-	})
+	mayRun := false
+	err := eng.View(ctx, func(st *state.State) { id.Groups, mayRun = st.Access().GroupsOfOwner(by, time.Now().UnixMilli()) })
 	switch {
 	case err != nil:
 		return nil, request.ToStatus(err)
-	case isRevoked:
-		return nil, status.Errorf(codes.PermissionDenied, "the certificate of its owner, %s, was revoked: submit the job file again", id.Name)
+	case !mayRun:
+		return nil, request.ErrOwnerRevoked
 	}
-	id.Groups = slices.DeleteFunc(slices.Clone(by.GetGroups()), func(group string) bool { return known != nil && !slices.Contains(known.Groups, group) })
 	return auth.WithIdentity(ctx, id), nil
+}
+
+// dropFormerGroups lets a stored job whose owner has since left its group run in the owner's default group.
+func dropFormerGroups(stored *volleyv1.JobSpec, then *volleyv1.Submitter, now request.Caller) {
+	for _, spec := range state.SpecAndSteps(stored) {
+		if slices.Contains(then.GetGroups(), spec.GetGroup()) && !slices.Contains(now.Groups, spec.GetGroup()) {
+			spec.Group = ""
+		}
+	}
 }
 
 // checkClientSpec refuses what only the coordinator may say of a job.

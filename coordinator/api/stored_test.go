@@ -116,12 +116,39 @@ func TestStoredSpecHasTheRightsThatItsOwnerHasLeft(t *testing.T) {
 	changeAccess(&journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
 		Role: "submitter", Name: "ann", Serial: "2", IssuedAt: 2000, ExpiresAt: 3000,
 	}}})
-	_, err = submit()
-	wantStatus(t, err, codes.PermissionDenied, "ann is in no group")
+	spec.Flow.Steps[0].Spec.Queue = ""
+	wantGroup := func(group string) {
+		t.Helper()
+		if r, err := submit(); err != nil || r.GetJob().GetGroup() != group {
+			t.Fatalf("%v, %v; want a job in the group %q", r, err, group)
+		}
+	}
+	wantGroup("")
 
 	// All her certificates have expired, so only her flow keeps the revocation.
 	changeAccess(&journalv1.Access{Op: &journalv1.Access_IdentityRevoke{IdentityRevoke: &journalv1.IdentityRevoke{Role: "submitter", Name: "ann"}}})
 	changeAccess(&journalv1.Access{Op: &journalv1.Access_Purge{Purge: &journalv1.AccessPurge{}}})
+	_, err = submit()
+	wantStatus(t, err, codes.PermissionDenied, "was revoked")
+
+	now, hash := time.Now().UnixMilli(), []byte{1}
+	createToken := func(id, role, name string) {
+		changeAccess(&journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: &journalv1.TokenCreate{
+			Id: id, SecretHash: hash, Role: role, Name: name, Groups: []string{"speech"}, ExpiresAt: now + time.Hour.Milliseconds(),
+		}}})
+	}
+	createToken("other role", "viewer", "ann")
+	createToken("other name", "submitter", "")
+	_, err = submit()
+	wantStatus(t, err, codes.PermissionDenied, "was revoked")
+	createToken("new", "submitter", "ann")
+	wantGroup("speech")
+	changeAccess(&journalv1.Access{Op: &journalv1.Access_TokenUse{TokenUse: &journalv1.TokenUse{
+		Id: "new", SecretHash: hash, KeyHash: hash, Name: "ann", Serial: "3", IssuedAt: now + 1000, ExpiresAt: now + 2000,
+	}}})
+	wantGroup("speech")
+
+	changeAccess(&journalv1.Access{Op: &journalv1.Access_IdentityRevoke{IdentityRevoke: &journalv1.IdentityRevoke{Serial: "1"}}})
 	_, err = submit()
 	wantStatus(t, err, codes.PermissionDenied, "was revoked")
 }

@@ -5,6 +5,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -335,8 +336,8 @@ func (s *submitter) checkSample(ctx context.Context, who request.Caller, stored 
 	return cmp.Or(request.ToStatus(err), refusal)
 }
 
-// CheckStored checks a spec that is stored now and submitted later, replicates its blobs, and seals its secrets in
-// place. It returns the caller, for SubmitStored.
+// CheckStored checks a spec that is stored now and submitted later, and replicates its blobs. In place, it seals its
+// secrets and records what its names mean. It returns the caller, for SubmitStored.
 func (s *submitter) CheckStored(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Submitter, error) {
 	who, err := request.CallerOf(ctx)
 	if err != nil {
@@ -347,6 +348,9 @@ func (s *submitter) CheckStored(ctx context.Context, spec *volleyv1.JobSpec) (*v
 	}
 	if err := s.checkSample(ctx, who, spec, nil); err != nil {
 		return nil, err
+	}
+	if err := s.engine.View(ctx, func(st *state.State) { request.BindScheduleNames(st, who, spec) }); err != nil {
+		return nil, request.ToStatus(err)
 	}
 	return submitterOf(ctx, who), s.encryptSecrets(spec)
 }
@@ -361,6 +365,7 @@ func (s *submitter) SubmitStored(ctx context.Context, by *volleyv1.Submitter, re
 	who, jobs := request.RightsOf(ctx), []submission{{req: proto.CloneOf(req)}}
 	who.User = by.GetUser()
 	job := &jobs[0]
+	dropFormerGroups(job.req.GetSpec(), by, who)
 	if err := s.decryptSecrets(job.req.GetSpec()); err != nil {
 		return nil, err
 	}
@@ -434,15 +439,15 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			}
 			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
 			if !ok && d.GetGivesRecords() {
-				refused = request.Invalid("map.over: there is no job %q", request.Clip(d.GetJobId()))
+				refused = request.MissingJob("map.over", d.GetJobId(), spec)
 				return
 			}
 			if !ok && jobspec.GivesOnlyFiles(spec, n) {
-				refused = request.Invalid("inputs: there is no job %q", request.Clip(d.GetJobId()))
+				refused = request.MissingJob("inputs", d.GetJobId(), spec)
 				return
 			}
 			if !ok {
-				refused = request.Invalid("dependsOn[%d]: there is no job %q", n, request.Clip(d.GetJobId()))
+				refused = request.MissingJob(fmt.Sprintf("dependsOn[%d]", n), d.GetJobId(), spec)
 				return
 			}
 			if request.RightsOf(ctx).NamesJobOfStranger(st, d.GetJobId(), st.Job(job)) {

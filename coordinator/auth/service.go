@@ -268,6 +268,9 @@ func (s *Service) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*vol
 		op.Role, op.Name = string(role), req.GetName()
 		r.Identity = &volleyv1.Identity{Role: op.GetRole(), Name: op.GetName(), Revoked: true}
 	}
+	if err := s.view(ctx, func(st *state.State) { listStoppedWork(st, op, r) }); err != nil {
+		return nil, err
+	}
 	if err := s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityRevoke{IdentityRevoke: op}}); err != nil {
 		return nil, err
 	}

@@ -108,6 +108,16 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if spec, img := specAndImageOf(e); (img != nil || spec.GetAws().GetPlatform() != "") && mayWrite(j, state.FormatDockerSettings) != nil {
 		dropDockerSettings(e)
 	}
+	if spec := specWithNamesOf(e); (spec.GetFlow() != nil || len(spec.GetNamedJobs()) > 0) && mayWrite(j, state.FormatNamedJobs) != nil {
+		e.Op = proto.CloneOf(e).GetOp()
+		for _, part := range state.SpecAndSteps(specWithNamesOf(e)) {
+			part.NamedJobs = nil // a schedule gets them after the upgrade
+		}
+	}
+}
+
+func specWithNamesOf(e *journalv1.Entry) *volleyv1.JobSpec {
+	return cmp.Or(e.GetSubmit().GetSpec(), e.GetSchedulePut().GetSchedule().GetSpec())
 }
 
 func specAndImageOf(e *journalv1.Entry) (*volleyv1.JobSpec, *volleyv1.Image) {

@@ -163,6 +163,30 @@ func (a *Access) Valid(i *Identity, now int64) bool {
 	return i.Expires > now && i.Issued > i.Revoked && !a.SerialRevoked(i.Serial)
 }
 
+// GroupsOfOwner returns the groups in which the schedules and flows of a submitter run at a time: those that the
+// name has by then. mayRun is false from a revocation of the name until it has a new token, and for good if the
+// submitter's own certificate was revoked by its serial number.
+func (a *Access) GroupsOfOwner(by *volleyv1.Submitter, now int64) (groups []string, mayRun bool) {
+	i := a.identities[IdentityName{by.GetRole(), by.GetUser()}]
+	switch {
+	case a.SerialRevoked(by.GetSerial()):
+		return nil, false
+	case i == nil:
+		return by.GetGroups(), true
+	case i.Issued > i.Revoked:
+		return i.Groups, !a.SerialRevoked(i.Serial)
+	case by.GetIssuedAt() > i.Revoked: // a restore has forgotten the certificate
+		return by.GetGroups(), true
+	}
+	for _, t := range slices.Backward(a.Tokens()) {
+		isUsable := t.Used == 0 && t.Revoked == 0 && now < t.GetExpiresAt()
+		if isUsable && t.Created >= i.Revoked && t.GetRole() == i.Role && t.GetName() == i.Name {
+			return t.GetGroups(), true
+		}
+	}
+	return nil, false
+}
+
 // CheckToken returns the token, or the reason why it cannot be used now. keyHash is the hash of the
 // key that asks for a certificate, since the same key may repeat its call; nil: a new key.
 func (a *Access) CheckToken(id string, secretHash, keyHash []byte, now int64) (*Token, error) {

@@ -134,12 +134,12 @@ func (t *AwsTable) makeRoomForKey(user string, now int64) error {
 // revokeKeysOf revokes the keys that end with a certificate, or all keys of a user, whatever their role. op may be
 // nil.
 func (t *AwsTable) revokeKeysOf(op *journalv1.IdentityRevoke, now int64, emit func(Effect)) {
-	if op == nil || op.GetRole() == "worker" || op.GetRole() == "coordinator" { // a machine may have the name of a user
+	if op == nil {
 		return
 	}
 	changed := false
 	for id, k := range t.keys {
-		if k.GetRevokedAt() == 0 && (op.GetSerial() != "" && k.GetSerial() == op.GetSerial() || op.GetSerial() == "" && k.GetUser() == op.GetName()) {
+		if RevokesAwsKey(op, k) {
 			k = proto.CloneOf(k)
 			k.RevokedAt = max(now, 1)
 			t.keys[id], changed = k, true
@@ -148,6 +148,14 @@ func (t *AwsTable) revokeKeysOf(op *journalv1.IdentityRevoke, now int64, emit fu
 	if changed {
 		emit(AwsEffect{})
 	}
+}
+
+// RevokesAwsKey reports whether the revocation of an identity ends a key.
+func RevokesAwsKey(op *journalv1.IdentityRevoke, k *volleyv1.AwsKey) bool {
+	if op.GetRole() == "worker" || op.GetRole() == "coordinator" { // a machine may have the name of a user
+		return false
+	}
+	return k.GetRevokedAt() == 0 && (op.GetSerial() != "" && k.GetSerial() == op.GetSerial() || op.GetSerial() == "" && k.GetUser() == op.GetName())
 }
 
 func checkAwsKey(k *volleyv1.AwsKey) error {

@@ -213,6 +213,9 @@ func (t *ScheduleTable) applyChange(op *journalv1.ScheduleChange, job uint64) {
 		schedule := proto.CloneOf(s.Schedule)
 		schedule.Paused = op.GetPaused()
 		t.setSchedule(s, schedule)
+	case op.GetSpec() != nil:
+		s.Schedule = proto.CloneOf(s.Schedule)
+		s.Schedule.Spec = op.GetSpec()
 	case op.GetStop():
 		dropQueuedRuns(s, "the queued runs were stopped", isAny)
 	case op.GetReplace():

@@ -47,6 +47,7 @@ func readInputSource(ctx context.Context, c *client.Client, in *volleyv1.JobInpu
 		return nil, s.errorf("keeps no files: give it `outputs: [%s]`", strings.Join(in.GetFiles(), ", "))
 	case !isTask && !client.Terminal(s.job.GetState()):
 		return nil, s.errorf("is being run again: repeat this one when it has ended")
+	case s.job.GetHidden(): // the call for its results is refused, and says whom to ask
 	case isBest && s.job.GetMetric() == nil:
 		return nil, s.errorf("has no `metric` that tells the best")
 	case isBest && s.job.GetArray():

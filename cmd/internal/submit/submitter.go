@@ -318,7 +318,8 @@ func (s *Submitter) Submit(ctx context.Context, jobs ...*Job) error {
 
 // refersToEarlierJobs reports whether what a job means depends on which jobs were submitted before it.
 func refersToEarlierJobs(j *Job) bool {
-	return j.Reuses() || j.Spec.GetCheckpoint().GetFrom() != "" || slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" })
+	return j.Reuses() || j.Spec.GetFlow() != nil || j.Spec.GetCheckpoint().GetFrom() != "" ||
+		slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" })
 }
 
 func (s *Submitter) submitOne(ctx context.Context, j *Job) error {

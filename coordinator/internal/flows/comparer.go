@@ -43,7 +43,7 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 	spec := c.req.GetSpec()
 	c.err = c.Engine.View(ctx, func(st *state.State) {
 		if j := findEarlierFlow(st, request.RightsOf(ctx), spec); j != nil {
-			c.earlier = NewView(st, j)
+			c.earlier, c.hasFoundChange = NewView(st, j), namesOtherResults(st, spec, j.Spec)
 		}
 	})
 	if c.err != nil || c.earlier == nil {
@@ -68,6 +68,26 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 	b.Compare = func(i int, outcome *journalv1.StepRun) flow.Difference {
 		return c.compareStep(ctx, spec.GetFlow().GetSteps()[i], outcome)
 	}
+}
+
+// namesOtherResults reports whether a name in a flow means a job with other results than it did in an earlier flow.
+func namesOtherResults(st *state.State, now, earlier *volleyv1.JobSpec) bool {
+	meant := map[string]uint64{}
+	for _, step := range earlier.GetFlow().GetSteps() {
+		for _, named := range step.GetSpec().GetNamedJobs() {
+			meant[named.GetName()] = named.GetJob()
+		}
+	}
+	hasChanged := func(named *volleyv1.NamedJob) bool {
+		is, was := named.GetJob(), meant[named.GetName()]
+		if was == 0 || is == was {
+			return false
+		}
+		return st.Job(is) == nil || st.Job(was) == nil || !bytes.Equal(planner.IdentifyResults(st, is), planner.IdentifyResults(st, was))
+	}
+	return slices.ContainsFunc(now.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool {
+		return slices.ContainsFunc(step.GetSpec().GetNamedJobs(), hasChanged)
+	})
 }
 
 // chooseDay decides whether a flow goes on with the day of the earlier run, and tells of what it takes from another day.

@@ -191,14 +191,14 @@ func (d *Driver) startSteps(ctx context.Context, v *View, values *valueReader, s
 			continue
 		}
 		submits.Go(func() error {
-			if refusals[n] = d.startStep(ctx, v, req); lacksRoom(refusals[n]) {
+			if refusals[n] = d.startStep(ctx, v, req); isWaitedOut(refusals[n]) {
 				fullQueues.Store(queue, refusals[n])
 			}
 			return nil
 		})
 	}
 	_ = submits.Wait()
-	return slices.ContainsFunc(refusals, lacksRoom), d.recordRefusals(ctx, v, starts, refusals)
+	return slices.ContainsFunc(refusals, isWaitedOut), d.recordRefusals(ctx, v, starts, refusals)
 }
 
 func (d *Driver) startStep(ctx context.Context, v *View, req *volleyv1.SubmitJobRequest) (err error) {
@@ -221,7 +221,7 @@ func (d *Driver) recordRefusals(ctx context.Context, v *View, starts []flow.Star
 		case refusal == nil:
 		case mayPass(refusal):
 			err = refusal
-		case !lacksRoom(refusal):
+		case !isWaitedOut(refusal):
 			changes = append(changes, change)
 		case !strings.HasPrefix(s.GetReason(), reasonRefused):
 			change.Kind, change.Reason, change.WaitsUntil = journalv1.StepChangeKind_STEP_CHANGE_KIND_WAIT, reasonRefused+change.Reason, s.GetWaitsUntil()
@@ -236,9 +236,10 @@ func (d *Driver) recordRefusals(ctx context.Context, v *View, starts []flow.Star
 
 const reasonRefused = "waits to be accepted: "
 
-// lacksRoom reports whether a refusal is that of a quota or a full disk.
-func lacksRoom(err error) bool {
-	return status.Code(err) == codes.ResourceExhausted || status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), state.ErrQuota.Error())
+// isWaitedOut reports whether a refusal is that of a quota, a full disk or a revoked owner, which all may end.
+func isWaitedOut(err error) bool {
+	return errors.Is(err, request.ErrOwnerRevoked) || status.Code(err) == codes.ResourceExhausted ||
+		status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), state.ErrQuota.Error())
 }
 
 // mayPass reports whether an error says nothing about the request: the coordinator could not answer.

@@ -9,18 +9,25 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Plan returns how a submit of a valid flow begins, and what PlanJob says of it. It sets the day in the request's spec.
+// Plan returns how a submit of a valid flow begins, and what PlanJob says of it. In the request's spec it sets the
+// day, and the jobs that names mean.
 func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journalv1.FlowRun, *volleyv1.PlanJobResponse, error) {
 	spec := req.GetSpec()
 	graph, err := flow.Compile(spec.GetFlow())
 	if err != nil {
 		return nil, nil, request.Invalid("%v", err)
+	}
+	if spec.GetFiring() == nil { // the names of a schedule mean the newest jobs when a step starts
+		if err := c.Engine.View(ctx, func(st *state.State) { request.BindFlowNames(st, request.RightsOf(ctx), spec) }); err != nil {
+			return nil, nil, request.ToStatus(err)
+		}
 	}
 	if err := planner.CompleteProvenance(ctx, c.Engine, spec); err != nil {
 		return nil, nil, request.ToStatus(err)

@@ -32,6 +32,10 @@ type Caller struct {
 	Certified bool
 }
 
+// ErrOwnerRevoked refuses the job of a schedule or a step.
+var ErrOwnerRevoked = status.Error(codes.PermissionDenied, "the certificate of its owner was revoked: an admin gives the owner a new token of the same role, "+
+	"or the owner uses a valid login to run `volley schedule create` or to submit the flow again")
+
 // CallerOf returns the caller of the call that ctx belongs to.
 func CallerOf(ctx context.Context) (c Caller, err error) {
 	if c = RightsOf(ctx); !c.Certified {

@@ -73,8 +73,11 @@ func ViewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *sta
 }
 
 // LookupJobInProject is LookupJob for an id in a spec. A name means the caller's newest job of the same
-// project, if there is one.
+// project, if there is one. If the spec has recorded the meaning of the name, that holds.
 func LookupJobInProject(st *state.State, who Caller, id string, spec *volleyv1.JobSpec) (job, index uint64, task, ok bool) {
+	if state.MeaningOfName(spec, state.JobOfReference(id)) != nil {
+		return lookupRecordedName(st, who, id, spec)
+	}
 	job, index, task, ok = LookupJob(st, who, id)
 	if _, _, _, isNumber := parseJobID(st, id); !ok || isNumber || spec.GetProvenance() == nil {
 		return job, index, task, ok

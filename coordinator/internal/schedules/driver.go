@@ -81,9 +81,21 @@ func (d *Driver) wakeAfterJob(j *state.Job) {
 // fireIfDue makes at most one change, whose effect has it called again.
 func (d *Driver) fireIfDue(ctx context.Context, key state.ScheduleKey) (time.Time, error) {
 	var s *volleyv1.ScheduleStatus
-	err := d.engine.View(ctx, func(st *state.State) { s = st.Schedules().Copy(key) })
+	var rebound *volleyv1.JobSpec
+	err := d.engine.View(ctx, func(st *state.State) {
+		s = st.Schedules().Copy(key)
+		rebound = request.RebindScheduleNames(st, s)
+	})
 	if err != nil || s == nil {
 		return time.Time{}, err
+	}
+	if rebound != nil {
+		change := newChange(s)
+		change.Spec = rebound
+		// It is refused while a coordinator has an earlier version. The schedule fires nonetheless.
+		if _, err := d.Journal(ctx, s, change); err == nil {
+			return time.Time{}, nil
+		}
 	}
 	now := time.Now()
 	change, next := decideDueTimes(s, now)
