@@ -280,7 +280,7 @@ var layers = []layer{
 		reason: "it runs processes for an agent, and knows no job",
 	},
 	{
-		folder: "worker/saver", allow: []string{"proto", "internal", "worker/checkpoint"},
+		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
 	},
 	{

@@ -30,6 +30,8 @@ type Attempt struct {
 	// LastQuietFile stores the directory's last quiet state, for the next worker process that continues
 	// this attempt. Empty: it is not stored.
 	LastQuietFile string
+	// Outputs are saved and restored with each checkpoint; nil: the task has none.
+	Outputs *Outputs
 }
 
 // checkBehind returns ErrBehind if the head lacks a checkpoint that the task is known to have made.
@@ -51,6 +53,8 @@ type Source struct {
 	Number uint64
 	// Required makes Open fail if the checkpoint does not exist.
 	Required bool
+	// IsFork says that the task does other work than the source, whose outputs are therefore not its own.
+	IsFork bool
 }
 
 func (s Source) String() string {

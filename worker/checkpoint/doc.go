@@ -48,6 +48,14 @@
 // ([History.CommitInterrupted]), so a checkpoint never has half of a save. A task that must be sure
 // that its files belong together asks for the checkpoint itself.
 //
+// # Outputs
+//
+// A manifest also lists the task's declared outputs ([Outputs]), apart from the files of the directory but with the
+// same blocks: older programs neither restore nor collect them. Outputs have no say in whether the directory is quiet
+// or has changed. They are read after it, so they are at least as new as the save. A change of outputs alone replaces
+// the manifest of the newest checkpoint ([History.UpdateOutputs]): a new number would push real saves out of the
+// retention, and pass for progress.
+//
 // # Garbage collection
 //
 // [Repo.Collect] deletes a block in two steps, at least DeleteDelay apart. First the block is

@@ -25,6 +25,8 @@ type file struct {
 	target string // of a symbolic link
 	blocks []block
 	offset uint32 // of a small file, within its block
+	// edgeSum is File.edge_sum, of an output.
+	edgeSum uint32
 	// sentAhead is how many of its bytes Sync has sent and no checkpoint has counted yet.
 	sentAhead uint64
 	// copied is a copy of its content; nil: it is read from the directory.

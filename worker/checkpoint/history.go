@@ -31,10 +31,14 @@ type History struct {
 	stored    storedFiles
 	lastQuiet quietState
 	restored  RestoredBytes // by the last Restore
+
+	outputs *outputSet // nil: the task has none
+	// selectOutputs picks those of one rank from the outputs of a checkpoint; nil: the task is no rank.
+	selectOutputs func(all []*file) []*file
 }
 
 func newHistory(repo *Repo, name string, attempt Attempt) *History {
-	h := &History{repo: repo, name: name, attempt: attempt}
+	h := &History{repo: repo, name: name, attempt: attempt, outputs: newOutputSet(repo.blocks, attempt)}
 	h.stored = storedFiles{byPath: map[string]*file{}, committedBlocks: map[block]bool{}}
 	h.scanner = &scanner{workDir: attempt.WorkDir, stored: &h.stored, openFiles: map[string]*openFileState{}}
 	h.lastQuiet.path = attempt.LastQuietFile
@@ -56,10 +60,15 @@ func (h *History) Ping(ctx context.Context) error {
 
 // Rank returns the view of one rank of a job with the given number of ranks. All of them must have opened
 // the history with the same lease.
-func (h *History) Rank(rank, ranks uint32) *Rank { return &Rank{History: h, rank: rank, ranks: ranks} }
+func (h *History) Rank(rank, ranks uint32) *Rank {
+	r := &Rank{History: h, rank: rank, ranks: ranks}
+	h.selectOutputs = r.ownOutputs
+	return r
+}
 
 // Restore writes the newest checkpoint into dir, which must be empty or missing, and returns it. Without
-// a checkpoint it creates dir and returns nil. It is atomic: after an error nothing is restored.
+// a checkpoint it creates dir and returns nil. It is atomic: after an error nothing is restored
+// there. The outputs of the checkpoint go to Outputs.Dir.
 func (h *History) Restore(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
 	return h.restore(ctx, "", dir)
 }
@@ -70,6 +79,15 @@ func (h *History) restore(ctx context.Context, folder, dir string) (*checkpointv
 		return nil, os.MkdirAll(dir, 0o755)
 	}
 	t := &download{blockStore: h.repo.blocks}
+	if h.outputs != nil { // first, since only this can be repeated
+		err := h.loadOutputs(ctx)
+		if err == nil {
+			err = h.outputs.restore(ctx, &download{blockStore: h.repo.blocks}, dir)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("restore the outputs of checkpoint %d of %s: %w", last.GetNumber(), h.name, err)
+		}
+	}
 	files, err := h.repo.restore(ctx, t, h.name, last, folder, dir)
 	if err != nil {
 		return nil, err
@@ -126,8 +144,107 @@ func (h *History) Sync(ctx context.Context, dir string) (sent int64, err error) 
 		h.stored.reuseBlocks(files)
 		h.lastQuiet.set(root, files)
 	}
-	return u.sent.Load(), nil
+	if h.outputs == nil || len(files) == 0 && h.Last() == nil {
+		return u.sent.Load(), nil
+	}
+	if err = h.loadOutputs(ctx); err == nil {
+		sent, err = h.outputs.sendAhead(ctx)
+	}
+	h.listTime, h.outputs.scanner.listTime = h.listTime+h.outputs.scanner.listTime, 0
+	return sent + u.sent.Load(), err
 }
+
+// loadOutputs reads which outputs the last checkpoint has, unless that is known.
+func (h *History) loadOutputs(ctx context.Context) error {
+	if h.outputs.isLoaded || h.Last() == nil {
+		return nil
+	}
+	m, err := h.repo.readManifest(ctx, h.name, h.Last())
+	if err != nil {
+		return err
+	}
+	outputs, err := outputsOf(m)
+	if err != nil {
+		return err
+	}
+	if h.selectOutputs != nil {
+		outputs = h.selectOutputs(outputs)
+	}
+	h.outputs.setCommitted(outputs)
+	return nil
+}
+
+// uploadOutputs follows the upload of the directory, so that no output is older than the save.
+func (h *History) uploadOutputs(ctx context.Context, rule outputRule) ([]*file, error) {
+	if h.outputs == nil {
+		return nil, nil
+	}
+	if err := h.loadOutputs(ctx); err != nil {
+		return nil, err
+	}
+	return h.outputs.upload(ctx, rule)
+}
+
+// UpdateOutputs gives the newest checkpoint the outputs as they are now: a program may write those of a step after
+// its save, and will not write them again. That makes no new checkpoint. With keepLogs, what was appended to a file since
+// is left out. It is not for ranks.
+func (h *History) UpdateOutputs(ctx context.Context, keepLogs bool) error {
+	last := h.Last()
+	if h.outputs == nil || last == nil {
+		return nil
+	}
+	outputs, err := h.uploadOutputs(ctx, outputRule{savedAt: WorkUntil(last), keepsLogs: keepLogs})
+	if err != nil || slices.EqualFunc(h.outputs.stored.committed, outputs, func(was, f *file) bool { return was == f || !f.mode.IsRegular() && isSameFile(was, f) }) {
+		return err
+	}
+	m, err := h.repo.readManifest(ctx, h.name, last)
+	if errors.Is(err, objstore.ErrNotFound) { // a user has removed it, or a later attempt has replaced it
+		return h.updateHead(ctx, func(*checkpointv1.Head) {})
+	}
+	if err == nil {
+		m, err = replaceOutputs(m, outputs)
+	}
+	if err != nil {
+		return err
+	}
+	name := fmt.Sprintf("%d-%x", h.attempt.Lease, h.repo.now().UnixNano())
+	if err := h.writeManifest(ctx, manifestKey(h.name, name), m); err != nil {
+		return err
+	}
+	err = h.updateHead(ctx, func(head *checkpointv1.Head) {
+		if c := lastCommit(head); c.GetNumber() == last.GetNumber() {
+			c.Manifest = name
+		}
+	})
+	if err != nil || h.Last().GetManifest() != name {
+		h.outputs.isLoaded = false // the head may have either version
+		return err
+	}
+	h.outputs.setCommitted(outputs)
+	_ = h.repo.store.Delete(ctx, manifestKey(h.name, last.GetManifest())) // else Collect finds it
+	return nil
+}
+
+// NoteInterrupted says that the task has died at that time (zero: unknown), maybe while it wrote an output.
+func (h *History) NoteInterrupted(died time.Time) {
+	if h.outputs != nil {
+		h.outputs.died = &died
+	}
+}
+
+// AwaitOutputs blocks while the task is in the middle of writing an output, and reports whether it was. It gives up
+// after some seconds, since the file may be a stream that never ends.
+func (h *History) AwaitOutputs(ctx context.Context) (waited bool) {
+	ctx, cancel := context.WithTimeout(ctx, openIdleTime)
+	defer cancel()
+	for h.outputs.isSaving() && clock.Sleep(ctx, rereadPause) == nil {
+		waited = true
+	}
+	return waited
+}
+
+// UntouchedOutputs returns the restored outputs that the task has not changed, relative to Outputs.Dir.
+func (h *History) UntouchedOutputs() []string { return h.outputs.untouchedPaths() }
 
 // MeasureUnsent updates Unsent without sending anything.
 func (h *History) MeasureUnsent(dir string) error {
@@ -143,8 +260,13 @@ func (h *History) MeasureUnsent(dir string) error {
 	return err
 }
 
-// Unsent returns how many bytes of the directory the store lacked at the last Sync or Commit.
-func (h *History) Unsent() int64 { return h.stored.unsent }
+// Unsent returns how many bytes of the directory and the outputs the store lacked at the last Sync or Commit.
+func (h *History) Unsent() int64 {
+	if h.outputs == nil {
+		return h.stored.unsent
+	}
+	return h.stored.unsent + h.outputs.stored.unsent
+}
 
 // Commit makes a checkpoint of the directory and returns it. A file that changes meanwhile is read again,
 // up to three times; after that the error is ErrNeverQuiet. Without a note, an unchanged directory
@@ -280,7 +402,15 @@ func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Not
 	if note == nil && h.HasExplicitCommit() {
 		note = &checkpointv1.Note{} // keeps HasExplicitCommit true
 	}
-	m, c := manifestOf(files)
+	var rule outputRule
+	if taskNote == nil {
+		rule.savedAt = time.UnixMilli(workUntilMs(files, nil, began))
+	}
+	outputs, err := h.uploadOutputs(ctx, rule)
+	if err != nil {
+		return nil, err
+	}
+	m, c := manifestWithOutputs(files, outputs)
 	// Each try uses a new name: the manifest of a try that reported an error may be in the head.
 	c.Manifest = fmt.Sprintf("%d-%x", h.attempt.Lease, h.repo.now().UnixNano())
 	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = h.repo.now().UnixMilli(), h.attempt.Lease, h.attempt.Node, note, min(sent, c.GetBytes())
@@ -301,6 +431,7 @@ func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Not
 		return nil, err
 	}
 	h.noteCommitted(files)
+	h.outputs.setCommitted(outputs)
 	for i, name := range dropped {
 		dropped[i] = manifestKey(h.name, name)
 	}
@@ -525,7 +656,7 @@ func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 			i = slices.IndexFunc(commits, func(c *checkpointv1.Commit) bool { return c.GetNumber() == s.Number })
 		}
 		if i >= 0 {
-			c, err := h.copyCheckpoint(ctx, s.History, commits[i])
+			c, err := h.copyCheckpoint(ctx, s, commits[i])
 			switch {
 			case errors.Is(err, objstore.ErrNotFound): // it is being dropped
 			case err != nil:
@@ -543,8 +674,11 @@ func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 	return nil, nil //nolint:nilnil // as with Last
 }
 
-func (h *History) copyCheckpoint(ctx context.Context, history string, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
-	m, err := h.repo.readManifest(ctx, history, c)
+func (h *History) copyCheckpoint(ctx context.Context, from Source, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
+	m, err := h.repo.readManifest(ctx, from.History, c)
+	if err == nil && from.IsFork && len(m.GetOutputs()) > 0 {
+		m, err = replaceOutputs(m, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -564,6 +698,6 @@ func (h *History) copyCheckpoint(ctx context.Context, history string, c *checkpo
 	}
 	return &checkpointv1.Commit{
 		Number: 1, Manifest: name, TimeMs: c.GetTimeMs(), Lease: h.attempt.Lease, Node: c.GetNode(), Note: c.GetNote(),
-		Files: c.GetFiles(), Bytes: c.GetBytes(), Source: history, Ranks: c.GetRanks(), Of: c.GetOf(),
+		Files: c.GetFiles(), Bytes: c.GetBytes(), Source: from.History, Ranks: c.GetRanks(), Of: c.GetOf(),
 	}, nil
 }

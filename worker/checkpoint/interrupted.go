@@ -135,8 +135,7 @@ func (s *interruptedDir) isCutShort() bool {
 		case f.mode.IsDir() && f.saving && was.path != f.path:
 			return true
 		case f.mode.IsRegular():
-			// Sizes of pickled and compressed state vary a little from save to save.
-			if f.stamp.size < was.stamp.size-was.stamp.size/100 && (was.stamp.size >= oneWriteBytes || f.stamp.size == 0) {
+			if isVisiblySmaller(f, was) {
 				return true
 			}
 			numbered = numbered || patternOf(f) != f.path
@@ -149,6 +148,11 @@ func (s *interruptedDir) isCutShort() bool {
 		}
 	}
 	return false
+}
+
+// isVisiblySmaller allows for sizes of pickled and compressed state, which vary a little from save to save.
+func isVisiblySmaller(f, was *file) bool {
+	return f.stamp.size < was.stamp.size-was.stamp.size/100 && (was.stamp.size >= oneWriteBytes || f.stamp.size == 0)
 }
 
 // oneWriteBytes is the size below which a file is written with one system call: the buffers of C, Python

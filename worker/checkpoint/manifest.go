@@ -8,6 +8,7 @@ import (
 	"math"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -23,7 +24,7 @@ func manifestOf(files []*file) (*checkpointv1.Manifest, *checkpointv1.Commit) {
 		return uint32(len(m.GetBlocks()) - 1)
 	}
 	for _, f := range files {
-		out := &checkpointv1.File{Path: []byte(f.path), Mode: uint32(f.mode), ModifiedNs: f.stamp.modified}
+		out := &checkpointv1.File{Path: []byte(f.path), Mode: uint32(f.mode), ModifiedNs: f.stamp.modified, EdgeSum: f.edgeSum}
 		m.Files = append(m.Files, out)
 		if f.mode&fs.ModeSymlink != 0 {
 			out.Target = []byte(f.target)
@@ -51,6 +52,31 @@ func manifestOf(files []*file) (*checkpointv1.Manifest, *checkpointv1.Commit) {
 	return m, c
 }
 
+// manifestWithOutputs is manifestOf for a checkpoint that may have outputs.
+func manifestWithOutputs(files, outputs []*file) (*checkpointv1.Manifest, *checkpointv1.Commit) {
+	m, c := manifestOf(slices.Concat(files, outputs))
+	m.Files, m.Outputs = m.Files[:len(files):len(files)], m.Files[len(files):]
+	for _, f := range m.GetOutputs() {
+		c.Files, c.Bytes = c.GetFiles()-1, c.GetBytes()-f.GetSize()
+	}
+	return m, c
+}
+
+// replaceOutputs returns a manifest with the files of m and other outputs.
+func replaceOutputs(m *checkpointv1.Manifest, outputs []*file) (*checkpointv1.Manifest, error) {
+	files, err := filesOf(m)
+	if err != nil {
+		return nil, err
+	}
+	m, _ = manifestWithOutputs(files, outputs)
+	return m, nil
+}
+
+// outputsOf is filesOf for the outputs.
+func outputsOf(m *checkpointv1.Manifest) ([]*file, error) {
+	return filesOf(&checkpointv1.Manifest{Blocks: m.GetBlocks(), Files: m.GetOutputs()})
+}
+
 // filesOf is the inverse of manifestOf. It trusts nothing: a path that leads out of the directory, or
 // bytes that the blocks do not have, are ErrCorrupt.
 func filesOf(m *checkpointv1.Manifest) ([]*file, error) {
@@ -70,7 +96,7 @@ func filesOf(m *checkpointv1.Manifest) ([]*file, error) {
 		}
 	}
 	for _, p := range m.GetFiles() {
-		f := &file{path: string(p.GetPath()), mode: fs.FileMode(p.GetMode()), target: string(p.GetTarget()), offset: p.GetOffset()}
+		f := &file{path: string(p.GetPath()), mode: fs.FileMode(p.GetMode()), target: string(p.GetTarget()), offset: p.GetOffset(), edgeSum: p.GetEdgeSum()}
 		f.stamp.modified = p.GetModifiedNs()
 		if !filepath.IsLocal(filepath.FromSlash(f.path)) || f.path == "." || path.Clean(f.path) != f.path || isBelowLink(f.path, links) {
 			return nil, fmt.Errorf("%w: a file at %q", ErrCorrupt, f.path)

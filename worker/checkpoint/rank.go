@@ -108,13 +108,17 @@ func (r *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkp
 func (r *Rank) AddShare(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
 	r.step, r.added, r.shares, r.next = step, r.repo.now(), map[uint32]*share{}, (r.rank+1)%r.ranks
 	files, sent, err := r.upload(ctx, dir, nil)
+	var outputs []*file
+	if err == nil {
+		outputs, err = r.uploadOutputs(ctx, outputRule{})
+	}
 	if err != nil {
 		if ctx.Err() == nil {
 			r.writeFailedShare(ctx, err)
 		}
 		return err
 	}
-	m, c := manifestOf(files)
+	m, c := manifestWithOutputs(files, outputs)
 	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = r.repo.now().UnixMilli(), r.attempt.Lease, r.attempt.Node, note, min(sent, c.GetBytes())
 	c.UntilMs = workUntilMs(files, note, r.added)
 	m.Share = &checkpointv1.Share{Commit: c}
@@ -125,7 +129,26 @@ func (r *Rank) AddShare(ctx context.Context, dir string, step uint64, note *chec
 		return err
 	}
 	r.stored.replace(files)
+	if r.outputs != nil {
+		r.outputs.setCommitted(outputs)
+		clear(r.outputs.stored.committedBlocks) // the share may never become a checkpoint
+	}
 	return nil
+}
+
+// ownOutputs returns this rank's part of the outputs of a checkpoint. If there are fewer ranks than before, they divide
+// the outputs of the others among them; of two with one path, that of the lower rank counts.
+func (r *Rank) ownOutputs(all []*file) (own []*file) {
+	taken := map[string]*file{".": {mode: fs.ModeDir}}
+	for _, f := range all {
+		folder, name, _ := strings.Cut(f.path, "/")
+		rank, err := strconv.ParseUint(folder, 10, 32)
+		parent := taken[filepath.Dir(name)]
+		if err == nil && uint32(rank)%r.ranks == r.rank && name != "" && taken[name] == nil && parent != nil && parent.mode.IsDir() {
+			f.path, taken[name], own = name, f, append(own, f)
+		}
+	}
+	return own
 }
 
 // failedShareTimeout is how long a rank tries to tell the others that they need not wait.
@@ -385,7 +408,7 @@ func (r *Rank) checkStepSkipped(ctx context.Context) (*checkpointv1.Commit, erro
 
 // buildMergedManifest makes one checkpoint of the shares of all ranks.
 func (r *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Commit, error) {
-	var files []*file
+	var files, outputs []*file
 	sum := &checkpointv1.Commit{TimeMs: r.repo.now().UnixMilli(), Lease: r.attempt.Lease, Node: r.attempt.Node, Ranks: r.ranks, Of: r.step}
 	first, last := r.shares[0].at, r.shares[0].at
 	for rank := range r.ranks {
@@ -406,20 +429,21 @@ func (r *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		}
 		mergeNote(sum, c.GetNote())
 		own, err := filesOf(s.Manifest)
-		if err != nil {
+		ownOutputs, outputsErr := outputsOf(s.Manifest)
+		if err := errors.Join(err, outputsErr); err != nil {
 			return nil, nil, fmt.Errorf("rank %d: %w", rank, err)
 		}
 		folder := RankFolder(uint64(rank))
 		files = append(files, &file{path: folder, mode: fs.ModeDir | 0o755, stamp: stamp{modified: c.GetTimeMs() * int64(time.Millisecond)}})
-		for _, f := range own {
+		for _, f := range slices.Concat(own, ownOutputs) {
 			f.path = folder + "/" + f.path
 		}
-		files = append(files, own...)
+		files, outputs = append(files, own...), append(outputs, ownOutputs...)
 	}
 	if last.Sub(first)+r.repo.now().Sub(r.added) > lookupValidFor {
 		return nil, nil, fmt.Errorf("%w: some ranks came %s later than others, and what those have sent may be gone", ErrRanksOutOfStep, last.Sub(first).Round(time.Second))
 	}
-	m, c := manifestOf(files)
+	m, c := manifestWithOutputs(files, outputs)
 	sum.Files, sum.Bytes = c.GetFiles()-uint64(r.ranks), c.GetBytes()
 	return m, sum, nil
 }
@@ -455,7 +479,7 @@ func (r *Rank) sameAsLast(ctx context.Context, m *checkpointv1.Manifest) (bool, 
 		return false, err
 	}
 	return slices.EqualFunc(was.GetBlocks(), m.GetBlocks(), func(a, b *checkpointv1.Block) bool { return proto.Equal(a, b) }) &&
-		slices.EqualFunc(was.GetFiles(), m.GetFiles(), func(a, b *checkpointv1.File) bool {
+		slices.EqualFunc(slices.Concat(was.GetFiles(), was.GetOutputs()), slices.Concat(m.GetFiles(), m.GetOutputs()), func(a, b *checkpointv1.File) bool {
 			// The time of a rank's folder is when it was saved.
 			return proto.Equal(a, b) || fs.FileMode(a.GetMode()).IsDir() && a.GetMode() == b.GetMode() && bytes.Equal(a.GetPath(), b.GetPath())
 		}), nil

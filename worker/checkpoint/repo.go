@@ -302,7 +302,17 @@ func (r *Repo) readHead(ctx context.Context, history string) (*checkpointv1.Head
 
 func (r *Repo) readManifest(ctx context.Context, history string, c *checkpointv1.Commit) (*checkpointv1.Manifest, error) {
 	m := &checkpointv1.Manifest{}
-	if _, err := readMessage(ctx, r.store, manifestKey(history, c.GetManifest()), m); err != nil {
+	_, err := readMessage(ctx, r.store, manifestKey(history, c.GetManifest()), m)
+	if errors.Is(err, objstore.ErrNotFound) { // History.UpdateOutputs may just have replaced it
+		commits, headErr := r.Commits(ctx, history)
+		for _, now := range commits {
+			if now.GetNumber() == c.GetNumber() && now.GetManifest() != c.GetManifest() {
+				return r.readManifest(ctx, history, now)
+			}
+		}
+		err = cmp.Or(headErr, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if m.GetVersion() != manifestVersion {

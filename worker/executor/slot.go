@@ -1051,6 +1051,7 @@ func (s *Slot) newSaver(c *execution) *saver.Saver {
 	task := saver.Task{
 		ClusterID: s.p.cfg.Agent.ClusterID(), JobID: t.JobID, Index: c.index, Attempt: t.Attempt, Lease: t.Lease, Spec: t.Spec,
 		WorkDir: c.attemptDir, StartSubdir: sharding.StartSubdir(t.Spec), Grace: Grace(t.Spec), KnownCheckpoint: t.KnownCheckpoint,
+		Outputs: s.outputs.forCheckpoints(c),
 		Signal:  t.signal,
 		RunHook: func(ctx context.Context, command string) error { return s.runHook(ctx, t, command) },
 	}
@@ -1186,6 +1187,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		Lost:        r.Lost,
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
 	})
+	s.outputs.removeRestoredLater(c, sv)
 	s.answerRequeue(c, sv, r)
 	return warning
 }

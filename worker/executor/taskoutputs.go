@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/records"
+	"github.com/volley-batch/volley/worker/saver"
 )
 
 // nobody is the user and group id that stands in for a task whose own is not known any more.
@@ -43,6 +45,7 @@ type taskOutputs struct {
 	keptAny     atomic.Bool            // of a record
 	files       []*volleyv1.OutputFile // of the task itself
 	tracker     *records.Tracker       // nil: the outputs are not those of records
+	restored    []processDir           // see removeRestoredLater
 
 	mu     sync.Mutex
 	dirs   []processDir // the newest last
@@ -171,17 +174,84 @@ func (o *taskOutputs) pathsOfTask(c *execution) (outputpaths.Paths, error) {
 			return outputpaths.Paths{}, err
 		}
 	}
-	values := outputpaths.Values{Point: c.parameters, Job: o.task.JobID, Index: c.index, First: c.records.First}
-	point := o.task.Spec.GetSweepPoint()
+	return expandOutputs(o.templates, c)
+}
+
+// expandOutputs returns the paths of a task whose parameters are computed.
+func expandOutputs(templates *outputpaths.Templates, c *execution) (outputpaths.Paths, error) {
+	values := outputpaths.Values{Point: c.parameters, Job: c.task.JobID, Index: c.index, First: c.records.First}
+	point := c.task.Spec.GetSweepPoint()
 	if point != nil { // the outputs are those of the sweep's task, which has only the main rank's
 		values.Job, values.Index = strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
 	}
-	paths, err := o.templates.Expand(values)
-	if m := o.task.Spec.GetMultiNode(); m != nil && c.index != uint64(m.GetMainNode())*sharding.RanksPerNode(m) {
+	paths, err := templates.Expand(values)
+	if m := c.task.Spec.GetMultiNode(); m != nil && c.index != uint64(m.GetMainNode())*sharding.RanksPerNode(m) {
 		// What all ranks would find, or only one writes, is left to the main rank.
 		paths.Names = slices.DeleteFunc(paths.Names, func(n outputpaths.Name) bool { return point != nil || !n.HasIndex && (n.Glob == "" || !c.ownDir) })
 	}
 	return paths, err
+}
+
+// forCheckpoints returns the outputs that go with the checkpoints of c; nil: none. A name that cannot be expanded
+// is left out here, and fails its task or record in the end.
+func (o *taskOutputs) forCheckpoints(c *execution) *saver.Outputs {
+	if o == nil {
+		return outputsOfAdopted(*c)
+	}
+	out := &saver.Outputs{Subdir: o.slot.prep.startSubdir, Except: []string{filepath.Base(c.recordsPath)}}
+	if o.tracker == nil {
+		paths, _ := o.pathsOfTask(c)
+		out.Names = paths.Names
+		return out
+	}
+	out.Except = append(out.Except, records.FileName) // its rows would be taken for those of other records
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for offset := range o.tracker.Len() {
+		paths, _ := o.pathsOfRecord(offset)
+		out.Names = append(out.Names, paths.Names...)
+	}
+	return out
+}
+
+// outputsOfAdopted is forCheckpoints from the spec alone, since an adopted task saves before its job is prepared.
+func outputsOfAdopted(c execution) *saver.Outputs {
+	spec := c.task.Spec
+	templates, _ := outputpaths.Parse(spec)
+	if templates == nil || spec.GetSpace().GetMap() != nil {
+		return nil
+	}
+	sweep, index := cmp.Or(spec.GetSweepPoint().GetSweep(), spec.GetSpace().GetSweep()), c.index
+	if point := spec.GetSweepPoint(); point != nil {
+		index = point.GetIndex()
+	}
+	if sweep != nil && strings.Contains(strings.Join(spec.GetOutputs().GetFiles(), ""), "{") { // a sweep may take seconds to enumerate
+		if space, err := sharding.NewSpace(sweep); err == nil {
+			c.parameters, _ = space.At(index)
+		}
+	}
+	paths, _ := expandOutputs(templates, &c)
+	return &saver.Outputs{Subdir: sharding.StartSubdir(spec), Names: paths.Names}
+}
+
+// pathsOfRecord is called under mu.
+func (o *taskOutputs) pathsOfRecord(offset uint64) (outputpaths.Paths, error) {
+	record := o.tracker.Record(offset)
+	point, err := o.reader.Point(record)
+	if err != nil {
+		return outputpaths.Paths{}, err
+	}
+	return o.templates.Expand(outputpaths.Values{Point: point, Job: o.task.JobID, Index: record})
+}
+
+// removeRestoredLater has close remove what c got from a checkpoint and left as it was. Else each interrupted attempt
+// would leave another copy on the node.
+func (o *taskOutputs) removeRestoredLater(c *execution, sv *saver.Saver) {
+	if o != nil {
+		dir := &outputfiles.Dir{Top: c.attemptDir, Start: o.slot.prep.startSubdir}
+		dir.MarkSaved(sv.UntouchedOutputs()...)
+		o.restored = append(o.restored, processDir{Dir: dir})
+	}
 }
 
 // setInterrupted takes back the success of a task whose outputs are not all stored.
@@ -211,12 +281,7 @@ func (o *taskOutputs) saveOfRecord(offset uint64) func() ([]*volleyv1.OutputFile
 			break
 		}
 	}
-	var paths outputpaths.Paths
-	record := o.tracker.Record(offset)
-	point, err := o.reader.Point(record)
-	if err == nil {
-		paths, err = o.templates.Expand(outputpaths.Values{Point: point, Job: o.task.JobID, Index: record})
-	}
+	paths, err := o.pathsOfRecord(offset)
 	if dir == nil {
 		err = errors.New("its outputs were lost in a restart of the worker")
 	}
@@ -272,7 +337,7 @@ func (o *taskOutputs) close(r *Result) {
 	if r.Abandoned || o.task.MultiNode != nil { // other ranks may still read them
 		return
 	}
-	for _, dir := range o.dirs {
+	for _, dir := range slices.Concat(o.dirs, o.restored) {
 		dir.RemoveSaved(o.slot.prep.hasInput, o.slot.warm == nil)
 	}
 }

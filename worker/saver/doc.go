@@ -15,6 +15,9 @@
 //   - when the task has ended ([Saver.Finish]). Of a task that may have been killed while it wrote,
 //     only complete saves count; of one that has failed, all but a save that is visibly cut short.
 //
+// The task's declared outputs ([Outputs]) go with each checkpoint. Those that it writes afterwards are added
+// to the newest one when checkpoint.every has passed, and when the task has ended.
+//
 // The ranks of a multi-node job share one history, and commit only when all of them ask at the
 // same step or all end successfully.
 //

@@ -25,6 +25,8 @@ type unsavedRecord struct {
 	WorkDir string `json:"dir"`
 	// Spec is an encoded JobSpec with only its checkpoint and metric.
 	Spec []byte `json:"spec"`
+	// Outputs is Task.Outputs.
+	Outputs *Outputs `json:"outputs,omitempty"`
 	// StartedMs is when the task was started, in Unix milliseconds. 0: it was not, and its directory
 	// has only what came from the store.
 	StartedMs int64 `json:"began"`

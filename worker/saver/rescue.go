@@ -41,7 +41,7 @@ type Rescue struct {
 func newRescue(m *Manager, rec unsavedRecord) *Rescue {
 	r := &Rescue{record: rec, lock: make(chan struct{}, 1), tried: make(chan struct{}), Task: Task{
 		ClusterID: rec.Cluster, JobID: rec.JobID, Index: rec.Index, Attempt: rec.Attempt, Lease: rec.Lease,
-		Spec: &volleyv1.JobSpec{}, WorkDir: filepath.Join(m.cfg.WorkRoot, rec.WorkDir),
+		Spec: &volleyv1.JobSpec{}, WorkDir: filepath.Join(m.cfg.WorkRoot, rec.WorkDir), Outputs: rec.Outputs,
 	}}
 	err := proto.Unmarshal(rec.Spec, r.Task.Spec)
 	r.saver = newSaver(m, r.Task)
@@ -152,7 +152,8 @@ func (r *Rescue) commit(ctx context.Context) error {
 	if r.record.DiedMs > 0 {
 		died = time.UnixMilli(r.record.DiedMs)
 	}
-	return r.saver.commitFinal(ctx, true, died)
+	_, err = r.saver.commitLast(ctx, End{Lost: true}, died)
+	return err
 }
 
 // isPermanent says whether trying again would change nothing, as with most errors of the task's own
@@ -166,6 +167,10 @@ func isPermanent(err error) bool {
 func (r *Rescue) removeRestoredFiles() {
 	s := r.saver
 	parts, err := filepath.Glob(filepath.Join(filepath.Dir(s.dir), checkpoint.PartPrefix+"*"))
+	if o := r.Task.Outputs; o != nil {
+		ofOutputs, _ := filepath.Glob(filepath.Join(r.Task.WorkDir, o.Subdir, checkpoint.PartPrefix+"*")) // it fails as the first does
+		parts = append(parts, ofOutputs...)
+	}
 	for _, part := range parts {
 		err = errors.Join(err, os.RemoveAll(part))
 	}

@@ -73,6 +73,7 @@ type Saver struct {
 	behindSince                   time.Time // since when the store has lacked Task.KnownCheckpoint
 	neverQuietAt                  time.Time // when a commit last failed with checkpoint.ErrNeverQuiet
 	nextScan                      time.Time // the directory is not scanned before this
+	outputsUpdatedAt              time.Time
 	storeFailedAt                 time.Time
 	failureLogged                 bool // a failure was logged, and no commit has succeeded since
 
@@ -169,9 +170,9 @@ func (s *Saver) Restore(ctx context.Context) error {
 func (s *Saver) Resume() time.Time {
 	if rec, err := readRecord(s.recordPath()); err == nil {
 		s.startedAt = time.UnixMilli(rec.StartedMs)
-	} else {
-		s.writeRecord(s.startedAt)
+		s.task.Outputs = cmp.Or(s.task.Outputs, rec.Outputs)
 	}
+	s.writeRecord(s.startedAt) // that of an older program lacks the outputs
 	s.start()
 	return s.startedAt
 }
@@ -273,7 +274,7 @@ func (s *Saver) openHistory(ctx context.Context) error {
 	}
 	history, err := repo.Open(ctx, HistoryName(cluster, job, index), checkpoint.Attempt{
 		Lease: s.fence, KnownNumber: t.KnownCheckpoint, Node: m.cfg.Node, WorkDir: t.WorkDir, Chowned: m.cfg.OtherUser,
-		From: sourcesOf(spec, cluster, index), LastQuietFile: lastQuietFile,
+		From: sourcesOf(spec, cluster, index), LastQuietFile: lastQuietFile, Outputs: t.Outputs.forHistory(t.WorkDir, cmp.Or(s.RanksDir(), s.dir)),
 		Keep: checkpoint.Keep{
 			Last: int(spec.GetKeepLast()), Best: int(spec.GetKeepBest()), Every: spec.GetKeepEvery(),
 			Metric: t.Spec.GetMetric().GetName(), Max: t.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX,
@@ -407,10 +408,26 @@ func (s *Saver) syncAndCommit(ctx context.Context) error {
 	}
 	// Quiet ranks may be at different steps. A task that asks for its checkpoints may be quiet
 	// between two files of one save, for example because it is suspended.
-	if time.Since(s.committedAt) < s.every || s.rank != nil || s.history.HasExplicitCommit() {
+	if time.Since(s.committedAt) < s.every || s.rank != nil {
 		return nil
 	}
-	return s.commitPeriodic(ctx, began)
+	if !s.history.HasExplicitCommit() {
+		before := s.history.Last()
+		if err := s.commitPeriodic(ctx, began); err != nil || s.history.Last() != before {
+			return err
+		}
+	}
+	if time.Since(s.outputsUpdatedAt) < s.every {
+		return nil
+	}
+	s.outputsUpdatedAt = began
+	return s.updateOutputs(ctx)
+}
+
+// updateOutputs adds to the newest checkpoint the outputs that were written after it. If that checkpoint was asked
+// for, its logs end where the next attempt will go on.
+func (s *Saver) updateOutputs(ctx context.Context) error {
+	return s.history.UpdateOutputs(ctx, s.history.HasExplicitCommit() || s.trigger != nil)
 }
 
 // commitPeriodic makes the checkpoint that is due for a task that never asks for one: of the directory
@@ -712,6 +729,9 @@ func (s *Saver) handlePauseRequest(ctx context.Context, req pauseRequest) {
 	ctx, cancel := context.WithDeadline(ctx, req.deadline)
 	defer cancel()
 	s.stoppedInPause = s.history.AwaitPause(ctx, s.dir)
+	if s.history.AwaitOutputs(ctx) && ctx.Err() == nil { // the next save may have begun meanwhile
+		s.stoppedInPause = s.history.AwaitPause(ctx, s.dir)
+	}
 	s.stoppedInSave = !s.stoppedInPause
 }
 
@@ -747,12 +767,7 @@ func (s *Saver) Finish(end End) (warning string) {
 	ctx, cancel := context.WithTimeout(context.Background(), FinalCommitTimeout)
 	defer cancel()
 	for {
-		var err error
-		if interrupted := s.wasInterrupted(end); !interrupted && end.ExitCode != 0 && end.ExitCode != ExitRequeue {
-			warning, err = s.commitFailed(ctx)
-		} else {
-			err = s.commitFinal(ctx, interrupted, s.stoppedAt)
-		}
+		warning, err := s.commitLast(ctx, end, s.stoppedAt)
 		if err == nil {
 			s.updateStatus()
 		}
@@ -771,6 +786,34 @@ func (s *Saver) Finish(end End) (warning string) {
 			return fmt.Sprintf("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
 		}
 	}
+}
+
+// commitLast saves the directory and the outputs of a task that died at the given time (zero: unknown).
+func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warning string, err error) {
+	if err := s.openHistory(ctx); err != nil {
+		return "", err
+	}
+	interrupted, failed := s.wasInterrupted(end), end.ExitCode != 0 && end.ExitCode != ExitRequeue
+	if interrupted || failed {
+		s.history.NoteInterrupted(died)
+	}
+	if failed && !interrupted {
+		warning, err = s.commitFailed(ctx)
+	} else {
+		err = s.commitFinal(ctx, interrupted, died)
+	}
+	if err != nil {
+		return "", err
+	}
+	return warning, s.updateOutputs(ctx)
+}
+
+// UntouchedOutputs returns, after Finish, the restored outputs that the task has not changed.
+func (s *Saver) UntouchedOutputs() []string {
+	if s.history == nil {
+		return nil
+	}
+	return s.history.UntouchedOutputs()
 }
 
 // HasCommitted says, after Finish, whether this attempt has made a checkpoint.
@@ -803,8 +846,8 @@ func (s *Saver) commitFinal(ctx context.Context, interrupted bool, died time.Tim
 		_, err := s.commit(ctx, nil)
 		return err
 	}
-	if err := s.openHistory(ctx); err != nil || s.history.HasExplicitCommit() {
-		return err
+	if s.history.HasExplicitCommit() {
+		return nil
 	}
 	complete := true
 	c, err := s.commitWith(ctx, nil, func(ctx context.Context, dir string, _ *checkpointv1.Note) (c *checkpointv1.Commit, err error) {
@@ -820,9 +863,6 @@ func (s *Saver) commitFinal(ctx context.Context, interrupted bool, died time.Tim
 // commitFailed makes the last checkpoint of a task that has exited with an error, maybe in a save.
 func (s *Saver) commitFailed(ctx context.Context) (warning string, err error) {
 	s.taskEnded = true
-	if err := s.openHistory(ctx); err != nil {
-		return "", err
-	}
 	complete := true
 	_, err = s.commitWith(ctx, nil, func(ctx context.Context, dir string, _ *checkpointv1.Note) (c *checkpointv1.Commit, err error) {
 		c, complete, err = s.history.CommitFailed(ctx, dir, s.stoppedAt)
@@ -926,7 +966,7 @@ func (s *Saver) writeRecord(startedAt time.Time) {
 	if t.StartSubdir != "" {
 		spec.Checkpoint.Dir = filepath.Join(t.StartSubdir, cmp.Or(spec.Checkpoint.GetDir(), DefaultDir))
 	}
-	rec := unsavedRecord{Cluster: t.ClusterID, JobID: t.JobID, Index: t.Index, Attempt: t.Attempt, Lease: t.Lease}
+	rec := unsavedRecord{Cluster: t.ClusterID, JobID: t.JobID, Index: t.Index, Attempt: t.Attempt, Lease: t.Lease, Outputs: t.Outputs}
 	if !startedAt.IsZero() {
 		rec.StartedMs = startedAt.UnixMilli()
 	}

@@ -34,6 +34,8 @@ type Task struct {
 	WorkDir string
 	// StartSubdir is where the task starts, relative to WorkDir; empty: there.
 	StartSubdir string
+	// Outputs is nil for a task without any.
+	Outputs *Outputs
 	// Grace is the time between SIGTERM and SIGKILL.
 	Grace time.Duration
 	// KnownCheckpoint is the newest checkpoint that the coordinator knows of; 0: none.
@@ -88,7 +90,10 @@ func sourcesOf(spec *volleyv1.Checkpoint, cluster string, index uint64) (list []
 		if !s.GetShared() {
 			from += index - s.GetFirst()
 		}
-		list = append(list, checkpoint.Source{History: HistoryName(cluster, s.GetJobId(), from), Number: s.GetNumber(), Required: s.GetRequired()})
+		list = append(list, checkpoint.Source{
+			History: HistoryName(cluster, s.GetJobId(), from), Number: s.GetNumber(), Required: s.GetRequired(),
+			IsFork: s.GetRequired(), // only checkpoint.from requires its source
+		})
 	}
 	return list
 }

@@ -6,6 +6,9 @@
 // Storing waits for a coordinator that is away or full, so that no work is lost. A copy that fails is only a warning:
 // the content is safe by then, and a client can copy it.
 //
+// The limits of a result are checked before any file is read. [ListSoFar] finds the outputs of a running task, for its
+// checkpoints.
+//
 // A worker may be root. So files are read and written as the task's user, and no link is followed out of the task's
 // directory.
 package outputfiles

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"strings"
 	"syscall"
@@ -25,6 +26,26 @@ type finder struct {
 	files       map[string]fs.FileInfo
 	warn        func(string)
 	skipMissing bool
+	// onFound gets each file and folder instead. Then no limit or unreadable folder ends the search. It may be nil.
+	onFound func(name string, size int64)
+}
+
+// ListSoFar returns what it takes to make the outputs of an unfinished task again: files and folders by their real
+// paths below root, and the links that lead to them. It leaves out what is missing, unreadable or too large.
+func ListSoFar(root *os.Root, names []outputpaths.Name) (paths []string) {
+	plain := tree{root: root, paths: (&Dir{Top: root.Name()}).startPaths()}
+	noting := plain
+	noting.onLink = func(name string) { paths = append(paths, name) }
+	f := finder{root: plain, warn: func(string) {}, onFound: func(name string, size int64) {
+		if size <= filelist.MaxFileSize {
+			resolved := noting.resolveLinks(name)
+			paths = append(paths, resolved)
+		}
+	}}
+	for _, name := range names {
+		_ = f.addName(name) // Save reports it, if it is still so at the end
+	}
+	return paths
 }
 
 func missingError(name string) error { return fmt.Errorf("the output %s is missing", name) }
@@ -78,6 +99,9 @@ func (f *finder) isFolder(name string) bool {
 }
 
 func (f *finder) addFolder(dir string) error {
+	if f.onFound != nil {
+		f.onFound(dir, 0)
+	}
 	return f.eachEntry(dir, func(e fs.DirEntry) error { return f.addFound(path.Join(dir, e.Name())) })
 }
 
@@ -98,6 +122,10 @@ func (f *finder) addFound(name string) error {
 }
 
 func (f *finder) addFile(name string, info fs.FileInfo) error {
+	if f.onFound != nil {
+		f.onFound(name, info.Size())
+		return nil
+	}
 	if !utf8.ValidString(name) {
 		return fmt.Errorf("the name of the output %q is not UTF-8", name)
 	}
@@ -125,7 +153,7 @@ func (f *finder) eachEntry(folder string, visit func(fs.DirEntry) error) error {
 			dir.Close() // or a deep tree would hold a descriptor for each level
 		}
 		for _, e := range entries {
-			if err := visit(e); err != nil {
+			if err := visit(e); err != nil && f.onFound == nil {
 				return err
 			}
 		}

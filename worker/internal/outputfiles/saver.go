@@ -85,7 +85,7 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 		return nil, fmt.Errorf("read the outputs: %w", err)
 	}
 	defer start.Close() //nolint:errcheck // only read
-	root, user := tree{start, dir.startPaths()}, dir.User()
+	root, user := tree{root: start, paths: dir.startPaths()}, dir.User()
 	found, err := s.findFiles(root, user, paths)
 	if err != nil {
 		return nil, err

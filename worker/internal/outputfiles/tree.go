@@ -18,6 +18,8 @@ type tree struct {
 	root *os.Root
 	// paths are the absolute ones by which the process may know the directory.
 	paths []string
+	// onLink is called with each link that is followed; it may be nil.
+	onLink func(name string)
 }
 
 func (t tree) Stat(name string) (fs.FileInfo, error) { return t.root.Stat(t.resolveLinks(name)) }
@@ -40,6 +42,9 @@ func (t tree) resolveLinks(name string) string {
 		if err != nil { // it is no link
 			done = path.Join(done, element)
 			continue
+		}
+		if t.onLink != nil {
+			t.onLink(path.Join(done, element))
 		}
 		for _, dir := range t.paths {
 			if below, ok := strings.CutPrefix(target, dir+"/"); ok {
