@@ -73,6 +73,7 @@ type Agent struct {
 	metrics   *metricsServer
 
 	detach     chan struct{} // closed by Detach
+	detached   chan struct{} // see Detached
 	detachOnce sync.Once
 	closeOnce  sync.Once
 	closeErr   error
@@ -96,7 +97,7 @@ func New(cfg Config) (_ *Agent, err error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Agent{cfg: cfg, log: cfg.Logger.With("node", dir.nodeID), dir: dir, mu: newStateLock(), detach: make(chan struct{})}
+	a := &Agent{cfg: cfg, log: cfg.Logger.With("node", dir.nodeID), dir: dir, mu: newStateLock(), detach: make(chan struct{}), detached: make(chan struct{})}
 	a.link = &link{mu: a.mu}
 	if cfg.UseCoordinatorStore {
 		a.cfg.Store = &rpcstore.Client{AwaitConn: a.link.awaitConn}
@@ -344,6 +345,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.shutdown(true)
 	case <-a.detach:
 		a.detachTasks()
+		close(a.detached)
 	case <-a.dir.lock.Lost():
 		err = a.dir.lock.Check()
 		a.log.Error("worker has lost its data directory", "error", err)
@@ -447,6 +449,10 @@ func (a *Agent) Detach() bool {
 	a.detachOnce.Do(func() { close(a.detach) })
 	return true
 }
+
+// Detached returns a channel that is closed when Detach has taken effect, just before the agent disconnects. Run then only
+// tidies up, and the process may end without waiting for that.
+func (a *Agent) Detached() <-chan struct{} { return a.detached }
 
 // detachTasks is shutdown for an agent whose tasks keep running under the supervisor. The coordinator is
 // not told: it sees a short disconnect, and the next Hello says what became of the tasks.

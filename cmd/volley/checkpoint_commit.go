@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"strconv"
 	"strings"
 	"time"
@@ -21,9 +23,10 @@ func newCheckpointCommitCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "commit",
 		Short: "In a task: save its checkpoint directory now",
-		Long: `Save VOLLEY_CHECKPOINT_DIR as it is now, and return when it is stored. It works only
-inside a task whose job file has checkpoint:. Tasks that never call it are saved
-automatically, at the job's interval, when their directory is quiet.
+		Long: `Save VOLLEY_CHECKPOINT_DIR and the task's outputs as they are now, and return when
+they are stored. It works only inside a task whose job file has checkpoint:. Tasks
+that never call it are saved automatically, at the job's interval, when their
+directory is quiet.
 
 In a multi-node job every rank calls it with the same --step, and it returns when
 all have.`,
@@ -59,6 +62,9 @@ all have.`,
 	return c
 }
 
+// maxCommitTries are a second apart.
+const maxCommitTries = 30
+
 // commitCheckpoint asks the task's worker to commit a checkpoint, and returns its number.
 func commitCheckpoint(ctx context.Context, a *app, note map[string]any) (uint64, error) {
 	path := a.getenv("VOLLEY_SOCKET")
@@ -69,11 +75,12 @@ func commitCheckpoint(ctx context.Context, a *app, note map[string]any) (uint64,
 	if err != nil {
 		return 0, err
 	}
-	for {
+	for tries := 1; ; tries++ {
 		n, err := taskclient.Commit(ctx, path, append(line, '\n'))
-		// The other ranks wait for this one, and committing a step twice is harmless, so retry
-		// while the worker restarts.
-		if client.Kind(err) != client.Unreachable || a.getenv("VOLLEY_CHECKPOINT_RANKS") == "" {
+		// Committing twice is harmless, so retry while the worker restarts, which keeps the socket's file. A rank
+		// never gives up, since the others wait for it.
+		mayRestart := tries < maxCommitTries && !errors.Is(err, fs.ErrNotExist)
+		if client.Kind(err) != client.Unreachable || !mayRestart && a.getenv("VOLLEY_CHECKPOINT_RANKS") == "" {
 			return n, err
 		}
 		a.logger().Warn("worker unreachable; retrying the commit", "error", err)

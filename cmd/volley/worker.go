@@ -165,6 +165,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		return usagef("--price %v: want the price of an hour, as in 0.41", p)
 	}
 	c.Machine = o.machine
+	reloaded := a.signals.restart.Load() != nil // main has enabled it already
 	restart := a.signals.enableRestartOnHangup()
 	if o.notices.End, err = workerEnd(a.getenv, time.Duration(o.maxRuntime), time.Now(), a.serverLogger()); err != nil {
 		return err
@@ -173,7 +174,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		o.notices.End = allocationEnd(a.getenv, o.notices.End, time.Duration(o.maxRuntime))
 	}
 	c.Notices = &o.notices
-	if c.Store, err = openWorkerStore(ctx, a, o.store); err != nil {
+	if c.Store, err = openStoreBeforeAdoption(ctx, a, &o, reloaded); err != nil {
 		if _, ok := errors.AsType[*os.PathError](err); ok {
 			return err // its file system may not be mounted yet
 		}
@@ -282,7 +283,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	restart.setAgent(agent)
 	notifyServiceManager(c.Logger, systemd.Ready)
 	defer context.AfterFunc(ctx, func() { notifyServiceManager(c.Logger, systemd.Stopping) })()
-	if err := agent.Run(ctx); err != nil {
+	if err := runUntilDetached(ctx, agent, c.Logger); err != nil {
 		return workerError(addr, identity != "", err)
 	}
 	if reason := agent.ExitReason(); reason != "" || o.launch.id != "" {

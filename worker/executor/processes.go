@@ -89,7 +89,7 @@ type Processes struct {
 
 	ctx    context.Context // of background work; ends with Close
 	cancel context.CancelFunc
-	// outputsCtx ends before ctx, with StopSavingOutputs.
+	// outputsCtx is that of the transfers for which slots wait. It ends before ctx, with StopSavingOutputs.
 	outputsCtx    context.Context
 	cancelOutputs context.CancelFunc
 	wg            sync.WaitGroup
@@ -279,8 +279,12 @@ func (p *Processes) Run(ctx context.Context) {
 	p.Disk.Run(ctx)
 }
 
-// StopSavingOutputs leaves the outputs that are not stored yet to the next agent, so that their slots can close.
-func (p *Processes) StopSavingOutputs() { p.cancelOutputs() }
+// StopSavingOutputs leaves the outputs and last checkpoints that are not stored yet to the next agent, and gives up
+// the tasks that wait for files before their start, so that all slots can close.
+func (p *Processes) StopSavingOutputs() {
+	p.cancelOutputs()
+	p.Savers.StopFinishing()
+}
 
 // Close releases everything, and ends the supervisor unless it was detached. All slots must be closed.
 func (p *Processes) Close() error {

@@ -331,7 +331,7 @@ func (s *Slot) runCurrent(r *Result) {
 	}
 	if err != nil {
 		r.SetNotStarted(err)
-		r.Lost = errors.Is(err, supervisor.ErrLeaving)
+		r.Lost = errors.Is(err, supervisor.ErrLeaving) || s.p.outputsCtx.Err() != nil
 		s.endSaving(c, r)
 	} else {
 		c.changedInput = s.prep.inputCheck.ChangedRecently()
@@ -385,7 +385,7 @@ func (s *Slot) fetchOwnInputs(c *execution) error {
 		return errors.New(own.GetError())
 	}
 	inputs := inputsOfFiles(s.prep.startSubdir, own.GetFiles())
-	files, err := s.p.preparer.fetchInputs(s.p.ctx, inputs, c.task.job)
+	files, err := s.p.preparer.fetchInputs(s.p.outputsCtx, inputs, c.task.job)
 	if err != nil {
 		return err
 	}
@@ -1083,7 +1083,7 @@ func (s *Slot) restoreCheckpoint(c *execution) error {
 		// a rank counts as running while it is restored.
 		c.task.MarkStarted()
 	}
-	ctx, cancel := context.WithCancel(s.p.ctx)
+	ctx, cancel := context.WithCancel(s.p.outputsCtx)
 	defer cancel()
 	stopped := c.task.Stopped()
 	go func() {
@@ -1108,6 +1108,7 @@ func (s *Slot) restoreCheckpoint(c *execution) error {
 func (s *Slot) resumeSaver(c *execution) time.Time {
 	sv := s.newSaver(c)
 	if sv == nil {
+		s.setSaver(nil) // its socket expects one until now
 		return time.Time{}
 	}
 	startedAt := sv.Resume()
@@ -1177,8 +1178,13 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 	if sv == nil {
 		return ""
 	}
+	if r.Abandoned && s.sock != nil {
+		s.sock.HandOverSaver()
+	} else {
+		s.setSaver(nil)
+	}
 	sv.Stop()
-	s.setSaver(nil)
+	s.saver = nil
 	warning := sv.Finish(saver.End{
 		ExitCode:    r.ExitCode,
 		Signalled:   r.signalled,
@@ -1187,6 +1193,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		Lost:        r.Lost,
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
 	})
+	r.Abandoned = r.Abandoned || sv.IsHandedOver()
 	s.outputs.removeRestoredLater(c, sv)
 	s.answerRequeue(c, sv, r)
 	return warning
@@ -1251,7 +1258,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		return
 	}
 	// The task has run, so its inputs are here and this does not wait for the coordinator.
-	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, t); err != nil {
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, t); err != nil {
 		r.Abandoned = true
 		return
 	}
@@ -1271,7 +1278,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 
 // saveAdoptedOutputs saves the outputs of an adopted task that has succeeded.
 func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
-	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, c.task); err != nil {
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, c.task); err != nil {
 		r.Abandoned = true
 		return
 	}
@@ -1295,7 +1302,7 @@ func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 
 // resumeMapTask is awaitAdopted for a map with Map.data, whose rows cannot be read before its job is prepared.
 func (s *Slot) resumeMapTask(t *Task, x *Adopted, proc process, r *Result) {
-	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, t); err != nil {
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, t); err != nil {
 		r.Abandoned = true
 		return
 	}

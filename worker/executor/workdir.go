@@ -28,10 +28,16 @@ func HasOutput(data string) bool {
 	return err == nil
 }
 
+// MayHaveTasks reports whether tasks may have outlived the last worker of a data directory.
+func MayHaveTasks(data string) bool {
+	_, err := os.Stat(filepath.Join(data, runningName))
+	return err == nil
+}
+
 // RemoveUnneeded removes the output and working directories of the jobs that unneeded returns from a data
 // directory, which the caller has locked. It does nothing if tasks may have outlived their worker.
 func RemoveUnneeded(data string, unneeded func(jobs []uint64) []uint64) (err error) {
-	if _, err := os.Stat(filepath.Join(data, runningName)); err == nil {
+	if MayHaveTasks(data) {
 		return nil
 	}
 	out, err := output.Open(filepath.Join(data, outputDir), output.Options{})

@@ -91,6 +91,10 @@ type Manager struct {
 	rescueCtx   context.Context
 	stopRescues context.CancelFunc
 
+	// finishCtx is that of last checkpoints, and ends with StopFinishing.
+	finishCtx     context.Context
+	stopFinishing context.CancelFunc
+
 	aliveOnce sync.Once
 	aliveCtx  context.Context
 	stopAlive context.CancelFunc
@@ -120,6 +124,7 @@ func Open(cfg Config) (*Manager, error) {
 		}
 	}
 	m.rescueCtx, m.stopRescues = context.WithCancel(context.Background())
+	m.finishCtx, m.stopFinishing = context.WithCancel(context.Background())
 	m.aliveCtx, m.stopAlive = context.WithCancel(context.Background())
 	return m, nil
 }
@@ -208,6 +213,10 @@ func (m *Manager) StartRescues() (started []*Rescue) {
 
 // StopRescues leaves what is not saved yet to the next process. It does not block.
 func (m *Manager) StopRescues() { m.stopRescues() }
+
+// StopFinishing leaves the last checkpoints that are not stored yet to the next process: see Saver.IsHandedOver. It does
+// not block.
+func (m *Manager) StopFinishing() { m.stopFinishing() }
 
 // rescueSources saves the directories of killed tasks from which t is about to be restored. Like
 // the restore, it waits for a store that does not answer.

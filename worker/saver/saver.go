@@ -55,6 +55,7 @@ type Saver struct {
 	trigger *trigger   // nil: the task decides when it writes the directory
 	// beganEmpty: Restore has found no checkpoint.
 	beganEmpty bool
+	handedOver bool // see IsHandedOver
 
 	// These fields belong to the goroutine of run while there is one, else to the caller.
 	history        *checkpoint.History // nil until openHistory has succeeded
@@ -764,11 +765,12 @@ func (s *Saver) Finish(end End) (warning string) {
 		s.removeDir()
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), FinalCommitTimeout)
+	ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 	defer cancel()
 	for {
 		warning, err := s.commitLast(ctx, end, s.stoppedAt)
 		if err == nil {
+			s.noteStoreResult(nil)
 			s.updateStatus()
 		}
 		// No directory: the task has removed it and wants no checkpoint, or a worker was killed while
@@ -781,12 +783,27 @@ func (s *Saver) Finish(end End) (warning string) {
 			}
 			return warning
 		}
-		s.logFailureOnce("last commit", err)
-		if objstore.Permanent(err) || clock.Sleep(ctx, retryInterval) != nil {
+		if !s.awaitRetry(ctx, err) {
 			return fmt.Sprintf("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
 		}
 	}
 }
+
+// awaitRetry pauses after the last checkpoint has failed, and reports whether to try again.
+func (s *Saver) awaitRetry(ctx context.Context, err error) bool {
+	if s.manager.finishCtx.Err() == nil {
+		s.logFailureOnce("last commit", err)
+		s.noteStoreResult(err)
+		s.updateStatus()
+	}
+	again := !objstore.Permanent(err) && clock.Sleep(ctx, retryInterval) == nil
+	s.handedOver = !again && s.manager.finishCtx.Err() != nil
+	return again
+}
+
+// IsHandedOver says, after Finish, whether Manager.StopFinishing has left the last checkpoint to the next process,
+// which then also has to report the task.
+func (s *Saver) IsHandedOver() bool { return s.handedOver }
 
 // commitLast saves the directory and the outputs of a task that died at the given time (zero: unknown).
 func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warning string, err error) {
@@ -878,7 +895,7 @@ func (s *Saver) commitFailed(ctx context.Context) (warning string, err error) {
 // Ranks that are stopped or fail end at different steps, so their files do not belong together.
 func (s *Saver) finishRank(end End) (warning string) {
 	if end.Completed {
-		ctx, cancel := context.WithTimeout(context.Background(), FinalCommitTimeout)
+		ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 		defer cancel()
 		for {
 			err := s.commitFinalShare(ctx)
@@ -889,8 +906,7 @@ func (s *Saver) finishRank(end End) (warning string) {
 				s.log.Warn("no final checkpoint of the ranks", "error", err)
 				break
 			}
-			s.logFailureOnce("last commit", err)
-			if objstore.Permanent(err) || clock.Sleep(ctx, retryInterval) != nil {
+			if !s.awaitRetry(ctx, err) {
 				return fmt.Sprintf("its last files are not stored, and left in %s: %v", s.dir, err)
 			}
 		}

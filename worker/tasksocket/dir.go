@@ -90,7 +90,7 @@ func (d *Dir) Listen() (*Socket, error) {
 // far. The socket is open, as after Begin and SetTask. With hasRows, rows wait for SetRows.
 func Resume(path string, hasRows bool, asker limit.Requester, shell RemoteShell) (*Socket, error) {
 	return listenAt(path, func(s *Socket) {
-		s.open, s.persist, s.rowsLate = true, true, hasRows
+		s.open, s.persist, s.rowsLate, s.saverAway = true, true, hasRows, true
 		s.report.MergeLineFile(path + LinesSuffix)
 		s.SetTask(asker, shell)
 	})

@@ -79,6 +79,7 @@ type Socket struct {
 	linesSize int             // bytes in linesPath; negative: unknown
 	asker     limit.Requester // of the current or last task
 	saver     *saver.Saver    // of the current task; nil: it has no checkpoints
+	saverAway bool            // the task is passing from one worker process to the next
 	rows      Rows            // of the current task; nil: it is not of a map
 	rowsLate  bool            // the task was running before SetRows could be called
 	session   *warm.Session   // of the current process; nil: it is not a warm program
@@ -101,7 +102,7 @@ type remoteShells struct {
 func (s *Socket) Begin(outlives bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open, s.rows = true, nil
+	s.open, s.rows, s.saverAway = true, nil, false
 	s.report = selfreport.Report{}
 	if s.persist = outlives; s.persist && s.linesSize != 0 {
 		_ = os.Remove(s.linesPath) // the previous task's
@@ -125,7 +126,21 @@ func (s *Socket) SetTask(asker limit.Requester, shell RemoteShell) {
 func (s *Socket) SetSaver(sv *saver.Saver) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.saver = sv
+	s.saver, s.saverAway = sv, false
+}
+
+// HandOverSaver is called before the saver of a task that keeps running is stopped. From then on, as between Resume and
+// SetSaver, a request for a checkpoint is disconnected instead of failed, so that its sender asks again.
+func (s *Socket) HandOverSaver() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.saver, s.saverAway = nil, true
+}
+
+func (s *Socket) isSaverAway() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.saverAway
 }
 
 // SetRows sets what takes the rows of the current task. Call it after Begin.
@@ -436,7 +451,12 @@ func (s *Socket) serveCheckpoint(conn net.Conn, line []byte) bool {
 	if json.Unmarshal(line, &keys) != nil || keys["checkpoint"] == nil {
 		return false
 	}
+	wasAway := s.isSaverAway()
 	c, err := s.requestCommit(keys)
+	if err != nil && (wasAway || s.isSaverAway()) {
+		_ = conn.Close()
+		return true
+	}
 	if err != nil {
 		writeError(conn, err)
 		return true

@@ -76,6 +76,7 @@ _channels = threading.local()
 
 def send_to_worker(purpose: str, message: object, *, has_reply: bool = False) -> Any:
     """Send on this thread's connection for a purpose, and again if the worker was replaced."""
+    deadline = None
     while True:
         channel = getattr(_channels, purpose, None)
         is_new = channel is None or channel.pid != os.getpid()
@@ -88,7 +89,10 @@ def send_to_worker(purpose: str, message: object, *, has_reply: bool = False) ->
         except ConnectionError:
             delattr(_channels, purpose)
             if is_new:
-                raise
+                deadline = deadline or time.monotonic() + _RECONNECT_SECONDS
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.1)
 
 
 def _to_report(step: SupportsIndex | None, metrics: dict[str, Any]) -> dict[str, Any]:
