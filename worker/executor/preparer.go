@@ -24,6 +24,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -326,6 +327,9 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 	prep.baseEnv = addProxyVariables(prep.baseEnv, os.Environ())
 	if p.cfg.Sandbox == nil {
 		return nil
+	}
+	if p.cfg.slotsHaveOwnUsers() {
+		prep.baseEnv = append(slices.Clip(prep.baseEnv), destination.SlotUserVariable+"=1")
 	}
 	for _, path := range c.GetPaths() {
 		if !filepath.IsAbs(path) {

@@ -34,9 +34,9 @@ const (
 
 // Task is what a Program works with.
 type Task struct {
-	// Job and Spec are those of the served job.
-	Job  string
-	Spec *volleyv1.JobSpec
+	// Job, User and Spec are those of the served job.
+	Job, User string
+	Spec      *volleyv1.JobSpec
 	// Client uses Conn.
 	Client *client.Client
 	Conn   grpc.ClientConnInterface
@@ -82,7 +82,7 @@ func runProgram(ctx context.Context, socket string, args []string, programs map[
 	for {
 		served, err := c.Job(ctx, client.Ref{ID: args[1]})
 		if err == nil {
-			err = program(ctx, Task{Job: args[1], Spec: served.GetSpec(), Client: c, Conn: conn})
+			err = program(ctx, Task{Job: args[1], User: served.GetJob().GetUser(), Spec: served.GetSpec(), Client: c, Conn: conn})
 		}
 		unreachable := client.Kind(err) == client.Unreachable || status.Code(err) == codes.Unavailable
 		if !unreachable || os.Getppid() != parent { // nobody adopts an orphan

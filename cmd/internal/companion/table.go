@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -42,6 +44,9 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	o := tableOptions(t)
+	if err := setTableOwner(ctx, t, &o); err != nil {
+		return err
+	}
 	stream, err := volleyv1.NewJobServiceClient(t.Conn).ListResults(ctx, &volleyv1.ListResultsRequest{JobId: t.Job, Records: o.Rows == export.Records, Follow: true})
 	if err != nil {
 		return err
@@ -77,6 +82,7 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 func tableOptions(t Task) tablefolder.Options {
 	o := tablefolder.Options{
 		To: t.Spec.GetResults().GetTo(), Format: export.Format(t.Spec.GetResults().GetFormat()), JobName: t.Spec.GetName(), JobID: t.Job,
+		IsSlotUser: os.Getenv(destination.SlotUserVariable) != "",
 		CheckLease: func(ctx context.Context) error {
 			_, err := t.Client.Describe(ctx, false, t.Job) // any call needs the lease
 			return err

@@ -3,7 +3,7 @@
 // Package tablefolder keeps the results of a job as one table in a folder or under an s3:// prefix.
 //
 //	part-17-00000-ABCDEFGH.parquet               rows; never changed once it is there
-//	_volley/part-17-00000-ABCDEFGH.parquet.rows  its receipt: the job's name, its columns, a hash of each row
+//	_volley/part-17-00000-ABCDEFGH.parquet.rows  its receipt: the job's name and Owner, its columns, a hash of each row
 //
 // A receipt is written before its part and removed after it. Only files with a receipt are ever deleted.
 //

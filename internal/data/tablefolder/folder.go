@@ -5,12 +5,8 @@ package tablefolder
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -34,6 +30,8 @@ func IsOwnName(name string) bool {
 // receipt says what a part has.
 type receipt struct {
 	JobName string `json:"job"`
+	// Owner is nil in the receipts of older programs.
+	Owner *Owner `json:"owner"`
 	// Columns is the signature of export.Parts.
 	Columns   string   `json:"columns"`
 	RowHashes []uint64 `json:"rows"`
@@ -74,8 +72,7 @@ func (f folder) listParts(ctx context.Context) (map[string]bool, error) {
 	return parts, nil
 }
 
-// readReceipt refuses the part of a job with another name.
-func (f folder) readReceipt(ctx context.Context, part, jobName string) (r receipt, _ error) {
+func (f folder) readReceipt(ctx context.Context, part string) (r receipt, _ error) {
 	file, err := destination.Open(ctx, f.receiptPath(part))
 	if err != nil {
 		return r, err
@@ -84,38 +81,16 @@ func (f folder) readReceipt(ctx context.Context, part, jobName string) (r receip
 	if err := json.NewDecoder(file).Decode(&r); err != nil {
 		return r, fmt.Errorf("read %s: %w", f.receiptPath(part), err)
 	}
-	if r.JobName != jobName {
-		return r, fmt.Errorf("%s has the table of the job %q: choose another folder, or remove that one", f, r.JobName)
-	}
 	return r, nil
 }
 
+func (f folder) writeReceipt(ctx context.Context, part string, r receipt) error {
+	return destination.Write(ctx, f.receiptPath(part), destination.Options{}, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) })
+}
+
 func (f folder) writePart(ctx context.Context, part string, r receipt, write func(io.Writer) error) error {
-	if !destination.IsURL(string(f)) {
-		if err := makeFolderLikeParent(f.partPath(receiptFolder)); err != nil {
-			return err
-		}
-	}
-	if err := destination.Write(ctx, f.receiptPath(part), destination.Options{}, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }); err != nil {
+	if err := f.writeReceipt(ctx, part, r); err != nil {
 		return err
 	}
 	return destination.Write(ctx, f.partPath(part), destination.Options{}, write)
-}
-
-// makeFolderLikeParent makes the missing folders of a path. Where everybody may replace them, everybody may write to
-// them too, since in a sandbox the next writer has another user id.
-func makeFolderLikeParent(path string) error {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := makeFolderLikeParent(filepath.Dir(path)); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(path, 0o777); err != nil {
-		return err
-	}
-	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode()&(0o002|fs.ModeSticky) == 0o002 {
-		_ = os.Chmod(path, parent.Mode()) // some file systems have no permissions
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -33,8 +34,14 @@ type Options struct {
 	To     string
 	Format export.Format
 	Rows   export.RowKind
-	// Jobs of one name continue each other's table. JobID is a number.
+	// Jobs of one name and owner continue each other's table. JobID is a number.
 	JobName, JobID string
+	Owner          Owner
+	// FindOwner is for a receipt without an owner. It returns that of the job with this number, or nil if no such job is
+	// known to have written here; then the name alone counts.
+	FindOwner func(ctx context.Context, jobID string) (*Owner, error)
+	// IsSlotUser is that of destination.MakeSharedFolder.
+	IsSlotUser bool
 	// CheckLease is called just before a part appears or is deleted, and fails if another writer may have taken over.
 	CheckLease func(context.Context) error
 }
@@ -107,17 +114,20 @@ func (w *Writer) Flush(ctx context.Context) error {
 	return err
 }
 
-// keepValidParts takes the rows of the parts that may stay out of missing, and deletes the other parts.
+// keepValidParts takes the rows of the parts that may stay out of missing, and deletes the other parts. It changes
+// nothing if any part is another job's.
 func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) error {
 	found, err := w.folder.listParts(ctx)
 	if err != nil {
 		return err
 	}
+	var invalid []string
+	outdated := map[string]receipt{}
 	for _, part := range slices.Sorted(maps.Keys(found)) {
 		if !found[part] {
 			continue // its receipt stays until Finish, in case that a lost writer still uploads it
 		}
-		r, err := w.folder.readReceipt(ctx, part, w.options.JobName)
+		r, err := w.readOwnReceipt(ctx, part)
 		if err != nil {
 			return err
 		}
@@ -125,12 +135,34 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 			w.parts[part] = takeAllOrNone(missing, r.RowHashes)
 		}
 		if !w.parts[part] {
-			if err := w.deletePart(ctx, part); err != nil {
-				return err
-			}
+			invalid = append(invalid, part)
+		} else if r.Owner == nil || r.Owner.Dir != w.options.Owner.Dir {
+			r.Owner = &w.options.Owner
+			outdated[part] = r
 		}
 	}
+	for _, part := range invalid {
+		if err := w.deletePart(ctx, part); err != nil {
+			return err
+		}
+	}
+	for part, r := range outdated {
+		_ = w.folder.writeReceipt(ctx, part, r) // the table is right without it, and the next job tries again
+	}
 	return nil
+}
+
+// readOwnReceipt refuses the part of a job with another name, user or project.
+func (w *Writer) readOwnReceipt(ctx context.Context, part string) (receipt, error) {
+	r, err := w.folder.readReceipt(ctx, part)
+	owner := r.Owner
+	if err == nil && owner == nil {
+		owner, err = w.options.FindOwner(ctx, strings.Split(part, "-")[1])
+	}
+	if err == nil && (r.JobName != w.options.JobName || owner != nil && !w.options.Owner.mayContinue(owner)) {
+		err = fmt.Errorf("%s has the table of %s: choose another folder in results.to, or remove that one if nobody needs it", w.folder, owner.describeJob(r.JobName))
+	}
+	return r, err
 }
 
 // takeAllOrNone counts the hashes down, unless one of them is lacking.
@@ -159,7 +191,7 @@ func (w *Writer) deletePart(ctx context.Context, part string) error {
 
 // writeNextPart takes pending rows until the missing ones among them fill a part.
 func (w *Writer) writeNextPart(ctx context.Context, missing map[uint64]int) error {
-	r := receipt{JobName: w.options.JobName, Columns: w.columns}
+	r := receipt{JobName: w.options.JobName, Owner: &w.options.Owner, Columns: w.columns}
 	var wanted []bool
 	for size := 0; len(w.pending) > 0 && !isPartFull(len(r.RowHashes), size); w.pending = w.pending[1:] {
 		row := w.pending[0]
@@ -171,6 +203,11 @@ func (w *Writer) writeNextPart(ctx context.Context, missing map[uint64]int) erro
 	}
 	if len(r.RowHashes) == 0 {
 		return nil
+	}
+	if !destination.IsURL(w.options.To) {
+		if err := destination.MakeSharedFolder(w.folder.partPath(receiptFolder), w.options.IsSlotUser); err != nil {
+			return err
+		}
 	}
 	part := fmt.Sprintf("part-%s-%05d-%.8s.%s", w.options.JobID, len(w.parts), rand.Text(), w.options.Format)
 	w.parts[part] = true
@@ -201,7 +238,7 @@ func (w *Writer) Finish(ctx context.Context) error {
 			continue
 		}
 		if isThere {
-			if _, err := w.folder.readReceipt(ctx, part, w.options.JobName); err != nil {
+			if _, err := w.readOwnReceipt(ctx, part); err != nil {
 				return err
 			}
 		}

@@ -28,6 +28,18 @@ func SameFolder(a, b *volleyv1.JobSpec) bool {
 	return a.GetSubmitDir() == b.GetSubmitDir() || shareMark(a.GetProvenance().GetFolder(), b.GetProvenance().GetFolder())
 }
 
+// GlobalMarks returns the marks of a job's folder and project, for comparing it with jobs of other clusters and state
+// directories. Its place beside the state directory, which is the same for most projects, counts only within its cluster.
+func GlobalMarks(spec *volleyv1.JobSpec, cluster string) (folder, project []string) {
+	folder, project = slices.Clone(spec.GetProvenance().GetFolder()), slices.Clone(spec.GetProvenance().GetProject())
+	const place = 1 // in the order of Projects.Describe
+	if len(folder) > place && len(project) > place {
+		folder[place] = newMark(folder[place], cluster)
+		project[place] = folder[place]
+	}
+	return folder, project
+}
+
 func shareMark(a, b []string) bool {
 	return slices.ContainsFunc(a, func(mark string) bool { return slices.Contains(b, mark) })
 }

@@ -236,7 +236,7 @@ func copyFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile, user U
 	}
 	return runAs(user, func() error {
 		if user.OfSlot {
-			if err := makeSharedFolder(filepath.Dir(to)); err != nil {
+			if err := destination.MakeSharedFolder(filepath.Dir(to), true); err != nil {
 				return err
 			}
 		}
