@@ -63,7 +63,7 @@ run: |
 		"map.yaml":     "run: |\n  echo \"{\\\"text\\\": \\\"$(cat {path})\\\"}\" > results.json\nmap: {over: ../data/*.txt}\n",
 		"warm.yaml":    "run: |\n  while read record; do echo \"{\\\"greeting\\\": \\\"$(cat /etc/greeting)\\\"}\"; done\nmap: {over: ../data/*.txt, serve: lines}\n",
 		"bare.yaml":    "image: " + withoutShell + "\ncommand: [cat]\nmap: {over: ../data/*.txt, serve: lines}\n",
-		"resume.yaml":  "run: |\n  cat $VOLLEY_CHECKPOINT_DIR/step && exit\n  echo 4 > $VOLLEY_CHECKPOINT_DIR/step; exit 1\nretry: {attempts: 2}\ncheckpoint: {every: 5m}\n",
+		"resume.yaml":  "run: |\n  cat $VOLLEY_CHECKPOINT_DIR/step && test -s log && echo 5 >> log && exit\n  echo 4 > log; echo 4 > $VOLLEY_CHECKPOINT_DIR/step; exit 1\noutputs: [log]\nretry: {attempts: 2}\ncheckpoint: {every: 5m}\n",
 	}
 	for user, uid := range map[string]int{"this user": os.Geteuid(), "ordinary user": 65534} {
 		t.Run(user, func(t *testing.T) {
