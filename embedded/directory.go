@@ -29,6 +29,7 @@ var errReadOnly = errors.New("read-only directory")
 const maxSocketPath = 103
 
 // Find looks for the directory in dir and its parents. It returns fs.ErrNotExist if there is none.
+// It looks no higher than the folder that VOLLEY_DIR_CEILING names.
 func Find(dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -39,10 +40,19 @@ func Find(dir string) (string, error) {
 		if st, err := os.Stat(path); err == nil && st.IsDir() {
 			return path, nil
 		}
-		if filepath.Dir(d) == d {
+		if filepath.Dir(d) == d || isCeiling(d) {
 			return "", fmt.Errorf("no %s in %s or above: %w", DirName, dir, fs.ErrNotExist)
 		}
 	}
+}
+
+func isCeiling(dir string) bool {
+	ceiling, err := os.Stat(os.Getenv("VOLLEY_DIR_CEILING"))
+	if err != nil {
+		return false
+	}
+	info, err := os.Stat(dir)
+	return err == nil && os.SameFile(info, ceiling)
 }
 
 // IsServed reports whether a running process has announced a coordinator for the directory. Unlike Open, it takes
