@@ -245,12 +245,15 @@ func TestFakeTriggers(t *testing.T) {
 		t.Fatal(err)
 	}
 	waittest.Until(t, "the devices", func() bool {
-		write(t, dir, "fault", "")
 		select {
 		case s := <-signals:
 			return s.XID == 31
 		default:
-			return os.Remove(filepath.Join(dir, "fault")) != nil
+			// The file comes and goes, until the watcher has seen both.
+			if err := os.Remove(filepath.Join(dir, "fault")); err != nil {
+				write(t, dir, "fault", "")
+			}
+			return false
 		}
 	})
 	write(t, dir, "hang", "")

@@ -121,9 +121,9 @@ func TestDamagedFileIsFetchedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(path, 3); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Chmod(path, 0o644))
+	must(t, os.Truncate(path, 3))
+	must(t, os.Chmod(path, 0o444))
 	if _, err := s.Fetch(t.Context(), in, give("content")); err != nil {
 		t.Fatal(err)
 	}

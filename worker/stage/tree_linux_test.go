@@ -123,6 +123,7 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 				p := project(t, file("conf", 0o644), file("pkg/m.py", 0o644), file("pkg/sub/n.py", 0o644),
 					&volleyv1.Input{Path: "out", Directory: true}, &volleyv1.Input{Path: "latest", Link: "conf"})
 				work := t.TempDir()
+				t.Cleanup(func() { must(t, RemoveAll(work)) }) // also folders that the task has closed
 				dir, hidden := filepath.Join(work, "0.1"), filepath.Join(work, "hidden")
 				must(t, os.Mkdir(dir, 0o700))
 				tr, err := p.PutTree(dir, w)
