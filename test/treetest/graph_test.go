@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 const module = "github.com/volley-batch/volley"
@@ -57,7 +59,7 @@ func goList[T any](dir string, p platform, args ...string) ([]T, error) {
 	// compiler reports it better than we would.
 	cmd := exec.Command("go", append([]string{"list", "-e", "-buildvcs=false"}, args...)...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOOS="+p.goos, "CGO_ENABLED="+p.cgo, "GOWORK=off")
+	cmd.Env = append(envtest.ShellEnviron(), "GOOS="+p.goos, "CGO_ENABLED="+p.cgo, "GOWORK=off")
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
@@ -100,6 +102,7 @@ func loadGraph(dir string) ([]pkg, error) {
 			v.code = v.code || len(l.GoFiles)+len(l.CgoFiles) > 0
 			v.imports = union(v.imports, l.Imports)
 			v.testImports = union(v.testImports, l.TestImports, l.XTestImports)
+			v.testImports = slices.DeleteFunc(v.testImports, func(name string) bool { return name == isolation })
 			v.deps = union(v.deps, l.Deps)
 		}
 	}

@@ -79,7 +79,7 @@ var testOnly = []string{
 }
 
 // forTests are packages that exist for tests and do not say so by their name.
-var forTests = []string{"internal/testing/buildtest", "internal/testing/history", "test/nemesis", "coordinator/sim"}
+var forTests = []string{"internal/testing/buildtest", "internal/testing/history", "test/nemesis", "test/tiers", "coordinator/sim"}
 
 // isTestHelper says whether a package exists for tests: journaltest, enginefake.
 func isTestHelper(name string) bool {

@@ -366,6 +366,7 @@ var layers = []layer{
 		folder: "test/e2e", allow: []string{"proto", "internal", "coordinator/internal/jobresults", "client"}, tests: []string{"test/turntest"},
 		reason: "end-to-end tests see what a user sees: the binary and the client",
 	},
+	{folder: "test/tiers", allow: []string{"internal"}, reason: "it is built before all tests, and reads only their sources"},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
 	{
 		folder: "test/compat", tests: []string{"internal"},

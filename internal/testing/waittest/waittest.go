@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 )
@@ -47,4 +48,19 @@ func UntilContext(ctx context.Context, t testing.TB, what string, ok func() bool
 func File(t testing.TB, path string) {
 	t.Helper()
 	Until(t, path, func() bool { _, err := os.Stat(path); return err == nil })
+}
+
+// Context ends after twice Patience, which is enough for a whole job, or in the test's cleanup.
+func Context(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*Patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// Command is exec.Command for a program whose end the test waits for. The program is killed when
+// [Context] ends, and children that hold its output open are given up after Patience.
+func Command(t testing.TB, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(Context(t), program, args...)
+	cmd.WaitDelay = Patience
+	return cmd
 }

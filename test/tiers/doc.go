@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Tiers selects the tests of a tier for the Makefile, by the marks in their sources. See docs/testing.md.
+//
+// A mark is a comment: //test:quick, //test:system or //test:guides for the tier, and //test:race or
+// //test:norace for the race detector. It stands above a test, above the package clause for a whole
+// file, or there in setup_test.go for a whole package. The nearest mark wins. Without marks a test is
+// quick, and also runs under the race detector.
+//
+// Marks are comments because build tags would split the helpers that tests share and hide files from
+// editors and linters, and a call that skips is only reached after its package was linked.
+//
+//	tiers list                   every test below this folder, with its groups
+//	tiers packages GROUP         the packages that have tests of a group, those with the most first
+//	tiers exec GROUP PROGRAM …   for `go test -exec`: runs a package's tests of that group
+//	tiers environment            the isolated variables as JSON, for pytest; the caller removes HOME
+//
+// The groups are quick, guides, and the two halves of `make test-system`: race, which repeats the quick
+// tests of concurrent code too, and processes, which has the system tests without the race detector.
+package main
