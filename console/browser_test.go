@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/benchtest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/worker"
 )
 
@@ -24,12 +25,13 @@ func failOneTask(failed uint64) instantTasks {
 	return func(index uint64) bool { return index == failed }
 }
 
+//test:system
+//test:norace
 func TestInBrowser(t *testing.T) {
 	const playwright, failedTask = "../.bin/browser/bin/playwright", 765432
 	for _, program := range []string{playwright, "chromium"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Logf("left out, until `make deps playwright`: %v", err)
-			return
+			envtest.Missing(t, "run `make deps playwright`:", err)
 		}
 	}
 	c := newCluster(t)

@@ -133,6 +133,7 @@ func TestRerunOneTask(t *testing.T) {
 	checkStatuses(u, http.MethodPost, http.StatusConflict, task+"/rerun")
 }
 
+//test:system
 func TestUsageOutlivesTask(t *testing.T) {
 	t.Parallel()
 	u := sharedCluster.signIn(t, pki.Submitter, "sleeper")

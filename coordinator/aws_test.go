@@ -81,6 +81,7 @@ func orFail[T any](t *testing.T) func(T, error) T {
 	}
 }
 
+//test:system
 func TestAwsKeysInACluster(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t, func(c *Config) { c.HTTP = "127.0.0.1:0" })

@@ -16,6 +16,8 @@ import (
 
 // TestEventsOutliveLeader follows a job through a follower while the leader is killed. What it gets is what
 // the next leader lists afterwards, with a whole chain for every task.
+//
+//test:system
 func TestEventsOutliveLeader(t *testing.T) {
 	t.Parallel()
 	const size = 40

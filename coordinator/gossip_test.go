@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//test:system
+
 package coordinator
 
 import (
@@ -235,6 +237,8 @@ func TestRotationWaits(t *testing.T) {
 
 // TestAllMoved: every coordinator is started with another address at once. What
 // they have in common is one worker, whose gossip has stayed.
+//
+//test:norace
 func TestAllMoved(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)

@@ -140,6 +140,8 @@ func restore(t *testing.T, backup *bytes.Buffer) *Server {
 
 // TestRowsOfMapsInCluster follows the rows of a map through the loss of the leader, a second run, a
 // backup, the removal of jobs and a restart.
+//
+//test:system
 func TestRowsOfMapsInCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := newTrio(t), limit(t)

@@ -593,6 +593,8 @@ func (l *lab) blobs(t *testing.T) {
 }
 
 // TestUploadOutlivesLeader: released clients do not upload again if a submit is refused.
+//
+//test:system
 func TestUploadOutlivesLeader(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)

@@ -56,6 +56,9 @@ func TestOldResultsLeaveTheState(t *testing.T) {
 
 // TestKilledWhileMoving: a process that moves old results into files is killed after each of
 // the files; the next one goes on, and all results are there.
+//
+//test:system
+//test:norace
 func TestKilledWhileMoving(t *testing.T) {
 	const task = "VOLLEY_TEST_MOVING"
 	if dir := os.Getenv(task); dir != "" {

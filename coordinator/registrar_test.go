@@ -12,6 +12,8 @@ import (
 
 // TestEnlist: coordinators whose certificates nobody was asked for, and the first
 // admin, are listed as if they had joined, with the certificates that they use.
+//
+//test:system
 func TestEnlist(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)

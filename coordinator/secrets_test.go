@@ -47,6 +47,8 @@ func clearIn(t *testing.T, dirs ...string) {
 
 // TestSecretsOfCluster: what one coordinator has encrypted, the next leader gives to
 // workers; no answer, journal or backup has it in clear.
+//
+//test:system
 func TestSecretsOfCluster(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)

@@ -344,6 +344,9 @@ func TestBrokenJournal(t *testing.T) {
 }
 
 // TestLargeMessages: what the API takes passes the transport.
+//
+//test:system
+//test:norace
 func TestLargeMessages(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{Listen: "127.0.0.1:0", Token: token})
@@ -386,6 +389,8 @@ func TestLargeMessages(t *testing.T) {
 
 // TestVanishedPeer: a connection whose other end is silent is cut off, one
 // that is only idle stays.
+//
+//test:system
 func TestVanishedPeer(t *testing.T) {
 	t.Parallel()
 	// The shortest that gRPC takes, and long enough for an answer on a busy machine.

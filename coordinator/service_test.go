@@ -48,6 +48,8 @@ func (c *trio) at(id string) int {
 
 // TestLeaderLeaves: a leader that is taken out hands over first. Whoever asked for
 // it hears who leads instead, what was there is there, and the one that left ends.
+//
+//test:system
 func TestLeaderLeaves(t *testing.T) {
 	t.Parallel()
 	for name, secure := range map[string]bool{"token": false, "certificates": true} {
@@ -102,6 +104,8 @@ func TestLeaderLeaves(t *testing.T) {
 // TestRemovedIsTold: a coordinator that was taken out while it was away ends when
 // it is started again, with an error that says what to do, and does not disturb
 // the others: leader and term stay.
+//
+//test:system
 func TestRemovedIsTold(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -146,6 +150,8 @@ func TestRemovedIsTold(t *testing.T) {
 }
 
 // TestRemovedWhileRunning: the same for one that runs.
+//
+//test:system
 func TestRemovedWhileRunning(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -170,6 +176,8 @@ func TestRemovedWhileRunning(t *testing.T) {
 
 // TestMajorityAwayIsNoRemoval: one that hears nobody waits, and serves again when
 // they are back.
+//
+//test:system
 func TestMajorityAwayIsNoRemoval(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -206,6 +214,8 @@ func TestMajorityAwayIsNoRemoval(t *testing.T) {
 }
 
 // TestKnown: every coordinator tells clients of all.
+//
+//test:system
 func TestKnown(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -228,6 +238,8 @@ func TestKnown(t *testing.T) {
 
 // TestListingComparesClocks: the leader tells how far the clocks of the others are
 // from its own, and how long their certificates last.
+//
+//test:system
 func TestListingComparesClocks(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)

@@ -15,6 +15,8 @@ import (
 )
 
 // TestSubmitJobsAtFollower: the jobs of one call are forwarded, owned and audited like single ones.
+//
+//test:system
 func TestSubmitJobsAtFollower(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)

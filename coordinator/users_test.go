@@ -15,6 +15,8 @@ import (
 // TestUsersShare: of a limit, one user with five jobs and one with a single job have the
 // same. A user is who the certificate names, whatever the caller says, also of calls that
 // another coordinator hands on.
+//
+//test:system
 func TestUsersShare(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)

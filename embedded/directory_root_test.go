@@ -12,6 +12,8 @@ import (
 )
 
 // TestRootInDirectoryOfAnotherUser: that user can read what root has made there.
+//
+//test:system
 func TestRootInDirectoryOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -61,6 +63,7 @@ func TestRootInDirectoryOfAnotherUser(t *testing.T) {
 	}
 }
 
+//test:system
 func TestExplainPermission(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

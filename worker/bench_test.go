@@ -61,6 +61,8 @@ func BenchmarkDispatch(b *testing.B) {
 	}
 }
 
+//test:system
+//test:norace
 func TestNoAllocationPerTask(t *testing.T) {
 	c := newCoordinator(t)
 	c.start(Config{Executor: nothing{}, Capacity: cpus(2)})

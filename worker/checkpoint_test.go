@@ -44,6 +44,8 @@ func (s *fakeSession) savedReport(lease uint64) *volleyv1.LeaseReport {
 
 // TestLastCheckpointIsReported: with the end of an attempt its last checkpoint is reported, and the next
 // attempt begins with no older one than the coordinator knows of.
+//
+//test:system
 func TestLastCheckpointIsReported(t *testing.T) {
 	t.Parallel()
 	dir, err := objstore.OpenDir(t.TempDir())

@@ -30,6 +30,7 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("GORACE", strings.TrimSpace(os.Getenv("GORACE")+" atexit_sleep_ms=0")); err != nil {
 		panic(err)
 	}
+	_ = os.Unsetenv("AWS_EC2_METADATA_DISABLED") // TestMachineIsTold asks a fake
 	// memberlist's probes end with their interval, after the node was closed.
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),

@@ -179,6 +179,8 @@ n=0; until say '{"result": {"after": 2}}' || [ $((n += 1)) -gt 5000 ]; do sleep 
 
 // TestSandboxedOutput: what a task has written stays as it is, whatever those
 // after it in its slot do to their output.
+//
+//test:system
 func TestSandboxedOutput(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

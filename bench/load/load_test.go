@@ -91,6 +91,8 @@ func TestLatency(t *testing.T) {
 	}
 }
 
+//test:system
+//test:norace
 func TestScale(t *testing.T) {
 	t.Parallel()
 	r := runOK(t, Config{Kind: Scale, Tasks: 100_000, Workers: 150, Samples: 3})
@@ -110,6 +112,9 @@ func TestScale(t *testing.T) {
 
 // TestScalePaced: tasks take time, and what waits is taken back for workers
 // that are idle at the end.
+//
+//test:system
+//test:norace
 func TestScalePaced(t *testing.T) {
 	t.Parallel()
 	for _, each := range []time.Duration{time.Microsecond, 20 * time.Millisecond} {

@@ -130,6 +130,7 @@ func startLimit(t *testing.T, socket string, words ...string) *limitProcess {
 	}
 	p := &limitProcess{Cmd: exec.Command(exe, "-test.run=^TestHelperLimit$")}
 	p.Env = append(os.Environ(), "HELPER_LIMIT="+strings.Join(words, "\n"), "VOLLEY_SOCKET="+socket, "GORACE=atexit_sleep_ms=0")
+	p.Env = append(p.Env, "TMPDIR="+t.TempDir()) // the helper exits before testscript removes its copy of the program
 	p.Stdout, p.Stderr = &p.out, &p.err
 	if err := p.Start(); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -33,7 +35,28 @@ func TestMain(m *testing.M) {
 }
 
 // TestScripts runs the real program against real coordinators and workers.
-func TestScripts(t *testing.T) {
+//
+//test:system
+func TestScripts(t *testing.T) { runScripts(t, false) }
+
+// TestScriptsQuick runs the scripts that have the line "#test:quick". `-run TestScripts/NAME` finds both kinds.
+func TestScriptsQuick(t *testing.T) { runScripts(t, true) }
+
+func scriptFiles(t *testing.T, quick bool) []string {
+	names, err := filepath.Glob("testdata/script/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return slices.Contains(strings.Split(string(text), "\n"), "#test:quick") != quick
+	})
+}
+
+func runScripts(t *testing.T, quick bool) {
 	t.Parallel()
 	stored, err := filepath.Abs("testdata/stored")
 	if err != nil {
@@ -44,7 +67,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata/script",
+		Files:               scriptFiles(t, quick),
 		RequireExplicitExec: true,
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("HOME", e.WorkDir)
@@ -52,7 +75,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
 			e.Setenv("STORED", stored)
 			e.Setenv("UV_BIN", uv)
-			e.Setenv("CUDA_VISIBLE_DEVICES", "") // no warning about the GPUs of the machine that runs the tests
+			e.Vars = append(e.Vars, envtest.Fixed()...)
 			// Under -race every process would sleep a second before it exits.
 			e.Setenv("GORACE", "atexit_sleep_ms=0")
 			for _, name := range []string{"PORT", "PORT2"} {
@@ -69,7 +92,7 @@ func TestScripts(t *testing.T) {
 				return false, errors.New("unknown condition " + name)
 			}
 			_, err := os.Stat(filepath.Join(uv, "uv"))
-			return err == nil, nil
+			return err == nil || os.Getenv("CI") != "", nil // in CI a missing tool fails
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"rc":        cmdRC,

@@ -55,6 +55,8 @@ func TestDescribe(t *testing.T) {
 	wantStatus(t, err, codes.InvalidArgument, "1001", "1000")
 }
 
+//test:system
+//test:norace
 func TestAnswersAreBounded(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

@@ -27,6 +27,9 @@ const packedOutputs, packedRows = 2 << 20, 1 << 20
 
 // TestPackOutputs: results that were put out of the state are read, ranked, taken over
 // and kept as before.
+//
+//test:system
+//test:norace
 func TestPackOutputs(t *testing.T) {
 	t.Parallel()
 	const tasks = 600

@@ -119,6 +119,9 @@ func (m model) edit(rt *rapid.T) model {
 // TestReuseAgainstOracle edits and submits a job again and again, with random
 // failures between, and compares what is run with what the user would say has
 // to be: no point that was done is run, and none that was not is left out.
+//
+//test:system
+//test:norace
 func TestReuseAgainstOracle(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

@@ -106,6 +106,8 @@ func TestResults(t *testing.T) {
 	}
 }
 
+//test:system
+//test:norace
 func TestResultsInBoundedBatches(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

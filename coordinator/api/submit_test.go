@@ -56,6 +56,8 @@ func TestIdempotencyKey(t *testing.T) {
 	wantStatus(t, err, codes.InvalidArgument, "idempotency_key", "256", "255")
 }
 
+//test:system
+//test:norace
 func TestSubmitRefuses(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

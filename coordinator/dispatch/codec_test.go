@@ -29,6 +29,9 @@ func fullReport(results int) *volleyv1.ConnectRequest {
 // TestReportCodecAllocs: encoding into a buffer that is large enough allocates
 // nothing, decoding once for each column and message, whatever the number of
 // results. Not parallel: it counts allocations.
+//
+//test:system
+//test:norace
 func TestReportCodecAllocs(t *testing.T) {
 	const messages, columns = 2, 5 // and the slice of leases
 	for _, results := range []int{1, 1024, 65_536} {

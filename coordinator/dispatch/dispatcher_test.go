@@ -398,6 +398,9 @@ func TestCloseEndsOpenStreams(t *testing.T) {
 }
 
 // TestLargeSpecs: specs that together are larger than a message travel apart.
+//
+//test:system
+//test:norace
 func TestLargeSpecs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

@@ -134,6 +134,8 @@ func TestBackupDamaged(t *testing.T) {
 
 // TestBackupOfACluster restores one of three nodes as a cluster of one, which
 // others join.
+//
+//test:system
 func TestBackupOfACluster(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, 3, journal.RaftConfig{})

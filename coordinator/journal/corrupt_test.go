@@ -132,6 +132,8 @@ func snapshotFile(t *testing.T, dir, name string) string {
 	return found[0]
 }
 
+//test:system
+//test:norace
 func TestBitFlips(t *testing.T) {
 	t.Parallel()
 	dir, want := sample(t, true)

@@ -18,6 +18,8 @@ var failovers = flag.Int("failover", 1, "leaders to take away in TestFailover")
 
 // TestFailover: a leader that dies, or is cut off, is replaced; within 3 s (p99)
 // where more than one of each is taken away.
+//
+//test:system
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, 3, journal.RaftConfig{Heartbeat: 500 * time.Millisecond})

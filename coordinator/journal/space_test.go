@@ -102,6 +102,8 @@ func TestFullDiskStalls(t *testing.T) {
 
 // TestFullLeaderStepsDown: of three, another one takes over from a leader without
 // room, and the full one has everything when there is some.
+//
+//test:system
 func TestFullLeaderStepsDown(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, 3, journal.RaftConfig{})
@@ -127,6 +129,8 @@ func TestFullLeaderStepsDown(t *testing.T) {
 
 // TestLowCluster: where no member has room, somebody leads after all, and goes on
 // with what runs; and leadership is handed to the member that is named.
+//
+//test:system
 func TestLowCluster(t *testing.T) {
 	t.Parallel()
 	cfg := journal.RaftConfig{LowSpace: 100 << 20}

@@ -115,6 +115,8 @@ func (c coverage) String() string {
 // TestCoverage compares ranges with the true starts under the real scheduler. The questions of one day are
 // about few jobs, so they are judged together and with wide tolerances. `make test-long` asks enough to judge
 // each number of users.
+//
+//test:system
 func TestCoverage(t *testing.T) {
 	t.Parallel()
 	const enough = 200

@@ -8,6 +8,7 @@ import os
 import tempfile
 import unittest
 
+from isolation import isolated_process
 from test.test_concurrent_futures import executor, test_as_completed, test_init, test_shutdown, test_wait, util
 
 import volley
@@ -50,7 +51,6 @@ class FailingInitializer(test_init.FailingInitializerMixin, Base):
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder:
+    with isolated_process(), tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
-        os.environ.update(XDG_CONFIG_HOME=folder, VOLLEY_ADDR="", VOLLEY_CONTEXT="")
         unittest.main()

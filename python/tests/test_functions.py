@@ -45,12 +45,14 @@ def test_documented_program_by_hand_and_in_a_job(example):
     assert [row["label"] for row in job.results()] == [1, 0]
 
 
+@pytest.mark.quick
 def test_other_calls_by_hand(capsys):
     volley.report(3, loss=0.5)
     assert capsys.readouterr().err == "step 3: loss=0.5\n"
     assert volley.checkpoint_dir().samefile("checkpoint") and volley.commit() is None
 
 
+@pytest.mark.quick
 def test_values_come_back_as_they_were_also_when_reused():
     @dataclasses.dataclass
     class Point:
@@ -64,6 +66,7 @@ def test_values_come_back_as_they_were_also_when_reused():
     assert volley.job("lambda").progress.reused == len(values)
 
 
+@pytest.mark.quick
 def test_sweep_passes_values_as_they_are():
     def describe(x):
         return repr(x)
@@ -116,6 +119,7 @@ with volley.Executor(1) as pool:
     assert run_script(script).split() == ["3"] * 4
 
 
+@pytest.mark.quick
 def test_items_fail_alone():
     class Odd(Exception):
         def __init__(self, first, second):
@@ -280,7 +284,9 @@ def test_limit_is_kept_and_a_cancelled_wait_holds_nothing():
     assert holders == [1, 1, 1] and "nope" in str(unknown)
 
 
-@pytest.mark.parametrize("needs", [{}, pytest.param({"timeout": 600}, marks=pytest.mark.long)], ids=["warm", "jobs"])
+@pytest.mark.parametrize(
+    "needs", [pytest.param({}, marks=pytest.mark.quick), pytest.param({"timeout": 600}, marks=pytest.mark.long)], ids=["warm", "jobs"]
+)
 def test_executor(needs, capsys):
     script = {"__name__": "__main__"}
     exec("model = None\ndef load(n):\n global model; model = n\ndef divide(n): return model / n", script)
@@ -317,7 +323,7 @@ else:
     assert run_script(script).split() == ["2", "3"]
 
 
-@pytest.mark.long
+@pytest.mark.guides
 def test_notebook_function_has_its_source_and_its_latest_helper():
     import nbclient
     import nbformat
@@ -450,6 +456,7 @@ def test_optimize_takes_reports_and_failures():
         (lambda: volley.report(loss="low"), "not a number"),
     ],
 )
+@pytest.mark.quick
 def test_mistakes_are_named(mistake, message):
     with pytest.raises((TypeError, ValueError), match=message):
         mistake()

@@ -49,10 +49,12 @@ def identify(script):
 
 
 @pytest.mark.parametrize("number", range(10, 25))
+@pytest.mark.quick
 def test_every_value_that_is_used_counts(number):
     assert identify(SCRIPT.replace(str(number), "77")) != identify(SCRIPT)
 
 
+@pytest.mark.quick
 def test_place_and_other_code_do_not_count():
     assert identify(SCRIPT.replace("\n", "\n# note\n").replace("99", "77")) == identify(SCRIPT)
 
@@ -62,6 +64,7 @@ def test_processes_agree():
     assert len({subprocess.check_output(command, env={**os.environ, "PYTHONHASHSEED": seed}) for seed in "12"}) == 1
 
 
+@pytest.mark.quick
 def test_variable_that_cannot_be_sent_is_named():
     text, guard = "x" * 100, threading.Lock()
     with pytest.raises(TypeError, match="`guard`"):

@@ -4,8 +4,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from isolation import REPOSITORY, SHELL_ENVIRON
 
-REPOSITORY = Path(__file__).parents[2]
 SCRIPT = """
 import volley
 
@@ -25,7 +25,7 @@ def test_install_and_run(source, tmp_path_factory, monkeypatch):
     subprocess.check_call([sys.executable, "-m", "venv", "--without-pip", environment])
     pip = [sys.executable, "-m", "pip", "--python", environment]
     package = f"git+{REPOSITORY.as_uri()}#subdirectory=python" if source == "git" else REPOSITORY / "python"
-    subprocess.check_call([*pip, "install", package])
+    subprocess.check_call([*pip, "install", package], env=SHELL_ENVIRON)
 
     Path("squares.py").write_text(SCRIPT)
     assert subprocess.check_output([environment / "bin/python", "squares.py"]) == b"332833500\n"

@@ -44,6 +44,7 @@ def is_gone(pid):
     return subprocess.run(["kill", "-0", pid], capture_output=True).returncode != 0
 
 
+@pytest.mark.quick
 def test_results_logs_and_outputs(tmp_path_factory):
     job = volley.run(SWEEP)
     os.chdir(tmp_path_factory.mktemp("elsewhere"))
@@ -61,7 +62,7 @@ def test_results_logs_and_outputs(tmp_path_factory):
         results.plot("pie")
 
 
-@pytest.mark.long
+@pytest.mark.guides
 def test_tables():
     results = volley.sweep(lambda x: volley.report(7, loss=x), {"x": [3, 1e-05, 2]}, metric="min loss").results()
     assert [(row["step"], row["loss"]) for row in results.metrics()] == [(7, 3), (7, 1e-05), (7, 2)]

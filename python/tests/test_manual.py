@@ -8,13 +8,14 @@ import pytest
 REPOSITORY = Path(__file__).parents[2]
 
 
+@pytest.mark.quick
 def test_examples():
     examples = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/python.md").read_text(), re.DOTALL)
     exec("\n".join(examples), {})
     assert Path("fit.svg").read_text().startswith("<svg")
 
 
-@pytest.mark.long
+@pytest.mark.guides
 def test_notebook():
     import nbclient
     import nbformat

@@ -22,6 +22,8 @@ import (
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
 	"golang.org/x/tools/go/packages"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 const module = "github.com/volley-batch/volley"
@@ -203,7 +205,7 @@ func loadImportable(t *testing.T, dir string, mode packages.LoadMode, patterns .
 		Dir:     dir,
 		Mode:    mode | packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedTypes,
 		// The platform of the baselines. Without cgo, as the program was built, nothing is compiled again.
-		Env: append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0"),
+		Env: append(envtest.ShellEnviron(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0"),
 	}, patterns...)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,11 +19,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/testing/envtest"
+	"github.com/volley-batch/volley/internal/testing/guidetest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
-
-var awsPipelines = flag.String("aws-pipelines", "", "`directory` with a virtual environment for each pipeline of examples/aws-batch, see make aws-pipelines")
 
 // awsClientsBin has the AWS CLI and a Python with boto3. `make aws-clients` installs them.
 const awsClientsBin = "../../.bin/aws-clients/bin"
@@ -118,10 +117,7 @@ func TestAWSClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(bin, "aws")); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("the AWS CLI is missing: run `make aws-clients`")
+		envtest.Missing(t, "the AWS CLI is missing: run `make aws-clients`")
 	}
 	for _, tt := range []struct{ name, line, want string }{
 		{"CLI", "sh cli.sh", "cli\ncli\n" + awsTour},
@@ -163,11 +159,10 @@ func TestDefinitionExample(t *testing.T) {
 }
 
 // TestAWSPipelines runs workflow systems from their packages, with their data in S3.
+//
+//test:guides
 func TestAWSPipelines(t *testing.T) {
 	t.Parallel()
-	if *awsPipelines == "" {
-		t.Skip("run `make aws-pipelines`")
-	}
 	for _, tt := range []struct {
 		name string
 		want []string
@@ -179,7 +174,7 @@ func TestAWSPipelines(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			u := newAWSUser(t, filepath.Join(*awsPipelines, tt.name, "bin"))
+			u := newAWSUser(t, guidetest.Python(t, "../../examples/aws-batch/with-"+tt.name+"/requirements.txt"))
 			// Clients have one key for all services.
 			s3 := s3test.Start(t)
 			s3.Bucket("pipelines")

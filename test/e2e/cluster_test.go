@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -53,14 +52,6 @@ func TestMain(m *testing.M) {
 	}
 	dir, err := os.MkdirTemp("", "volley-e2e-")
 	if err != nil {
-		panic(err)
-	}
-	// Under nohup all programs would inherit that SIGHUP is ignored, but not from a process that catches it.
-	if signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
-	// No warning about the GPUs of the machine that runs the tests.
-	if err := os.Setenv("CUDA_VISIBLE_DEVICES", ""); err != nil {
 		panic(err)
 	}
 	volley = filepath.Join(dir, "volley")

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -34,8 +34,8 @@ func shellImage(t *testing.T) imagetest.Image {
 // skipWithoutImages skips the test if volley has said that this machine cannot run images.
 func skipWithoutImages(t *testing.T, output string) {
 	t.Helper()
-	if os.Getenv("CI") == "" && strings.Contains(output, "cannot run images") {
-		t.Skip(output)
+	if strings.Contains(output, "cannot run images") {
+		envtest.Missing(t, output)
 	}
 }
 
@@ -88,7 +88,7 @@ run: |
 			must(t, os.Chown(dir, uid, -1))
 			run := func(wantCode int, args ...string) string {
 				t.Helper()
-				cmd := exec.Command(volley, args...)
+				cmd := waittest.Command(t, volley, args...)
 				cmd.Dir, cmd.Env = dir, []string{systemPath, "HOME=" + dir, "ONLY_HERE=1"}
 				if uid != os.Geteuid() {
 					cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid)}}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 // inject has syncs of a running coordinator answered otherwise, by tracing its
@@ -24,7 +26,7 @@ func (c *three) inject(name, what string) (stop func()) {
 	var log logBuffer
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
-		c.t.Skipf("strace, by which disks fail here, is missing (make deps installs it): %v", err)
+		envtest.Missing(c.t, "strace, by which disks fail here, is missing (make deps installs it):", err)
 	}
 	done := make(chan struct{})
 	go func() {

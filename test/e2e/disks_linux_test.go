@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 // disks are small file systems of their own, in memory, in a mount namespace that
@@ -48,7 +50,7 @@ func newDisks(t *testing.T, size int64, dirs ...string) *disks {
 		t.Fatal(err)
 	}
 	if err := cmd.Start(); err != nil {
-		t.Skipf("unshare of util-linux is missing: %v", err)
+		envtest.Missing(t, "unshare of util-linux is missing:", err)
 	}
 	t.Cleanup(func() {
 		_ = stdin.Close() // cat ends

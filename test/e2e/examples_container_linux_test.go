@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // listUsedFiles runs a Python program, and then prints the files that it has opened or imported.
@@ -50,7 +51,7 @@ func TestContainerExample(t *testing.T) {
 	files := imagetest.FileEntries(t, append(strings.Fields(string(used)), "/usr/bin/python3")...)
 	files = append(files, imagetest.File("etc/os-release", `PRETTY_NAME="`+system+`"`))
 	root := imagetest.WriteDir(t, t.TempDir(), files...)
-	run := exec.CommandContext(t.Context(), volley, "run", path.Base(file), "--image", root)
+	run := waittest.Command(t, volley, "run", path.Base(file), "--image", root)
 	run.Dir, run.Env = e.dir, append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(e.dir, "config"), "XDG_CACHE_HOME="+t.TempDir(), "VOLLEY_ADDR=")
 	if out, err := run.CombinedOutput(); strings.Contains(string(out), "cannot run images") {
 		t.Skipf("%s", out)

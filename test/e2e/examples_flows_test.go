@@ -44,6 +44,7 @@ func wantSteps(e *example, flow, want string) {
 	}
 }
 
+//test:quick
 func TestNightlyFlow(t *testing.T) {
 	t.Parallel()
 	const file = "examples/flows/nightly.yaml"

@@ -61,7 +61,7 @@ func (e *example) volley(code int, args ...string) string {
 // both is volley with what goes to stderr.
 func (e *example) both(code int, args ...string) (stdout, stderr string) {
 	e.t.Helper()
-	cmd := exec.Command(volley, args...)
+	cmd := waittest.Command(e.t, volley, args...)
 	cmd.Dir = e.dir
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(e.dir, "config"), "VOLLEY_ADDR=")
 	var errs strings.Builder
@@ -127,6 +127,8 @@ func (e *example) want(file string, got, want counts) {
 
 // TestDigits trains all networks of the sweep, and the best one once more
 // without volley: what is ranked is what training gives.
+//
+//test:quick
 func TestDigits(t *testing.T) {
 	t.Parallel()
 	const file = "examples/digits/sweep.yaml"
@@ -217,7 +219,7 @@ func TestImages(t *testing.T) {
 	if why := e.volley(0, "why", "label-corrupt"); !strings.Contains(why, "1 of 3 tasks failed") || !strings.Contains(why, "exit code 65") {
 		t.Errorf("why: %s", why)
 	}
-	logs := exec.Command(volley, "logs", "label-corrupt:2")
+	logs := waittest.Command(t, volley, "logs", "label-corrupt:2")
 	logs.Dir = e.dir
 	if out, err := logs.CombinedOutput(); err != nil || !strings.Contains(string(out), "not a readable image") {
 		t.Errorf("logs: %v: %s", err, out)
@@ -231,6 +233,8 @@ func TestImages(t *testing.T) {
 }
 
 // TestSlurmArray adds up what the tasks leave in their common folder.
+//
+//test:quick
 func TestSlurmArray(t *testing.T) {
 	t.Parallel()
 	const file = "examples/slurm-array/array.yaml"
@@ -259,6 +263,8 @@ func TestSlurmArray(t *testing.T) {
 
 // TestWords compares the counts of the tasks with the text: every record is in
 // exactly one of them.
+//
+//test:quick
 func TestWords(t *testing.T) {
 	t.Parallel()
 	const file = "examples/words/count.yaml"
@@ -348,7 +354,7 @@ func TestShareGPUs(t *testing.T) {
 // moved runs a training, and has its machine go after so many epochs.
 func (e *example) moved(file, job string, epochs int) {
 	e.t.Helper()
-	first := exec.Command(volley, "run", path.Base(file))
+	first := waittest.Command(e.t, volley, "run", path.Base(file))
 	first.Dir = e.dir
 	first.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(e.dir, "config"), "VOLLEY_ADDR=")
 	if err := first.Start(); err != nil {
@@ -359,7 +365,7 @@ func (e *example) moved(file, job string, epochs int) {
 		e.t.Fatal(err)
 	}
 	waittest.Until(e.t, "some epochs", func() bool {
-		cmd := exec.Command(volley, "logs", job)
+		cmd := waittest.Command(e.t, volley, "logs", job)
 		cmd.Dir = e.dir
 		out, _ := cmd.Output()
 		return strings.Count(string(out), "epoch") > epochs

@@ -32,7 +32,7 @@ func TestUnseenGPUsGetAWarning(t *testing.T) {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()
 			var stderr logBuffer
-			cmd := exec.Command("unshare", slices.Concat(unshare, []string{volley}, args)...)
+			cmd := waittest.Command(t, "unshare", slices.Concat(unshare, []string{volley}, args)...)
 			cmd.Dir, cmd.Stderr = t.TempDir(), &stderr
 			cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(cmd.Dir, "config"), "VOLLEY_ADDR=")
 			if err := cmd.Start(); err != nil {

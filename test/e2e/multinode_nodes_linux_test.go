@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
@@ -46,7 +47,7 @@ func needPython(t *testing.T, module, pkg string) {
 	cmd := exec.Command("/usr/bin/python3", "-c", "import importlib.util, sys; sys.exit(not importlib.util.find_spec(sys.argv[1]))", module)
 	cmd.Env = []string{systemPath}
 	if err := cmd.Run(); err != nil {
-		t.Skipf("there is no %s: `make deps` installs it", pkg)
+		envtest.Missing(t, "there is no "+pkg+": `make deps` installs it")
 	}
 }
 
@@ -54,7 +55,7 @@ func needPython(t *testing.T, module, pkg string) {
 func newRankNodes(t *testing.T, workers int, flags ...[]string) *rankNodes {
 	t.Helper()
 	if err := netns.Available(); err != nil {
-		t.Skip(err)
+		envtest.Missing(t, err)
 	}
 	// Tasks run as users of their own; a place for temporary files is another one
 	// for them.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 // TestOperations does what docs/operations.md says, line by line and in its order,
@@ -16,7 +18,7 @@ import (
 // By hand has a test of its own.
 func TestOperations(t *testing.T) {
 	if why := noMachines(); why != "" {
-		t.Skip("the page is not tried: " + why)
+		envtest.Missing(t, "the page is not tried: "+why)
 	}
 	t.Parallel()
 	share := t.TempDir()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 // unitFile reads a file of systemd: section, then name, then values in order.
@@ -89,7 +91,7 @@ func TestUnitsVerify(t *testing.T) {
 	t.Parallel()
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
-		t.Skip("the units are not verified: there is no systemd-analyze (`make deps` installs it)")
+		envtest.Missing(t, "the units are not verified: there is no systemd-analyze (`make deps` installs it)")
 	}
 	dir := t.TempDir()
 	for _, name := range []string{"volley-coordinator.service", "volley-worker.service"} {

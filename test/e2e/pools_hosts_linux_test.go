@@ -78,9 +78,6 @@ func TestPoolsOnHosts(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			bed := hoststest.Start(t, kind)
-			if bed == nil {
-				return
-			}
 			u := newHostsUser(t, kind, bed.Env)
 			u.startCoordinator()
 			u.client(t.Context())
@@ -122,9 +119,6 @@ func TestPoolsOnHosts(t *testing.T) {
 func TestMapOnHostWithoutItsFiles(t *testing.T) {
 	t.Parallel()
 	bed := hoststest.Start(t, "ssh")
-	if bed == nil {
-		return
-	}
 	u := newHostsUser(t, "ssh", bed.Env)
 	u.addr = ""
 	u.write("a.jpg", "cat\n")
@@ -139,9 +133,6 @@ func TestMapOnHostWithoutItsFiles(t *testing.T) {
 func TestCheckpointMovesToNextAllocation(t *testing.T) {
 	t.Parallel()
 	bed := hoststest.Start(t, "slurm")
-	if bed == nil {
-		return
-	}
 	u := newHostsUser(t, "slurm", bed.Env)
 	u.runEmbedded(`checkpoint: {every: 5s}
 run: |

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,17 +10,20 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-// packages are installed into the environment of TestProject, which then computes with
-// scikit-learn: see make project-sklearn.
-var packages = flag.String("packages", "", "packages of Python for the environment of TestProject, such as scikit-learn==1.7.2")
+	"github.com/volley-batch/volley/internal/testing/guidetest"
+)
 
 // TestProject: a program with packages, relative imports, a configuration file, data and a
 // virtual environment, in which a part of the project is installed to be edited, prints as
 // a task what it prints by hand: with `volley run`, and on two workers of a coordinator
 // that never had its folder. A change in its deepest module is named, and runs it again.
-func TestProject(t *testing.T) {
+func TestProject(t *testing.T) { testProject(t, false) }
+
+//test:guides
+func TestProjectWithScikitLearn(t *testing.T) { testProject(t, true) }
+
+func testProject(t *testing.T, withScikitLearn bool) {
 	t.Parallel()
 	home := newFolder(t)
 	f := folder{t: t, dir: filepath.Join(home.dir, "project"), env: []string{"XDG_CACHE_HOME=" + home.dir}}
@@ -53,11 +55,10 @@ func TestProject(t *testing.T) {
 		}
 		return string(out)
 	}
-	if *packages == "" {
+	if !withScikitLearn {
 		python("python3", "-m", "venv", "--without-pip", ".venv")
 	} else {
-		python("python3", "-m", "venv", ".venv")
-		python(append([]string{".venv/bin/python", "-m", "pip", "install", "-q"}, strings.Fields(*packages)...)...)
+		guidetest.InstallPython(t, filepath.Join(f.dir, ".venv"), "testdata/scikit-learn-requirements.txt")
 		f.write("app/models/fit.py", "from ..features import scale\nfrom sklearn.linear_model import Ridge\n\ndef fit(rows, alpha):\n"+
 			"    return Ridge(alpha=alpha).fit([[scale.scale(r[0])] for r in rows], [r[1] for r in rows]).coef_.round(6).tolist()\n")
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -37,6 +36,8 @@ func inFolder(t *testing.T, files map[string]string) *example {
 
 // TestAllreduce runs the example of a multi-node job on one machine: the ranks
 // find each other, and what they add up is right.
+//
+//test:quick
 func TestAllreduce(t *testing.T) {
 	t.Parallel()
 	const file = "examples/allreduce/allreduce.yaml"
@@ -232,7 +233,7 @@ func TestHeat(t *testing.T) {
 	e := newExample(t, "heat", "heat")
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 3, Succeeded: 3})
 	want := e.volley(0, "results", "heat", "-o", "csv")
-	second := exec.Command(volley, "run", path.Base(file), "--fresh")
+	second := waittest.Command(t, volley, "run", path.Base(file), "--fresh")
 	second.Dir = e.dir
 	second.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(e.dir, "config"), "VOLLEY_ADDR=")
 	if err := second.Start(); err != nil {
@@ -243,7 +244,7 @@ func TestHeat(t *testing.T) {
 		t.Fatal(err)
 	}
 	waittest.Until(t, "a checkpoint", func() bool {
-		cmd := exec.Command(volley, "checkpoint", "ls", "2", "-o", "name")
+		cmd := waittest.Command(t, volley, "checkpoint", "ls", "2", "-o", "name")
 		cmd.Dir = e.dir
 		out, _ := cmd.Output()
 		return len(out) > 0

@@ -95,6 +95,8 @@ var (
 
 // TestNamedTests wants the tests and benchmarks that documents name to exist:
 // a promise that nothing holds any more is worse than none.
+//
+//test:quick
 func TestNamedTests(t *testing.T) {
 	t.Parallel()
 	have := map[string]bool{}

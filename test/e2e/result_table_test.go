@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -73,7 +72,7 @@ func TestResultTableAfterKillAndChanges(t *testing.T) {
 	f, gate := newFolder(t), newFolder(t)
 	f.write("in.csv", "n\n1\n2\n3\n")
 	f.write("label.yaml", gatedMap(gate.dir))
-	run := exec.CommandContext(t.Context(), volley, "run", "-j", "1", "label.yaml")
+	run := waittest.Command(t, volley, "run", "-j", "1", "label.yaml")
 	run.Dir, run.Env = f.dir, append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config"))
 	if err := run.Start(); err != nil {
 		t.Fatal(err)

@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // folder is a place where a user works with the embedded coordinator.
@@ -33,7 +34,7 @@ func (f folder) write(name, content string) {
 
 func (f folder) volley(args ...string) (stdout, stderr string, code int) {
 	f.t.Helper()
-	cmd := exec.Command(volley, args...)
+	cmd := waittest.Command(f.t, volley, args...)
 	cmd.Dir = f.dir
 	cmd.Env = append(append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config")), f.env...)
 	var out, errs bytes.Buffer

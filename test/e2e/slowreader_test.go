@@ -5,7 +5,6 @@ package e2e
 import (
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -26,7 +25,7 @@ func TestReaderOutlivesTheOwner(t *testing.T) {
 		}
 	}
 	read := func(args []string, afterFirstByte func()) string {
-		cmd := exec.Command(volley, args...)
+		cmd := waittest.Command(t, volley, args...)
 		var errs strings.Builder
 		cmd.Dir, cmd.Stderr = f.dir, &errs
 		cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config"))

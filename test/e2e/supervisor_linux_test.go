@@ -45,11 +45,10 @@ func (c *cluster) killSupervisor(name string) {
 		return
 	}
 	_ = syscall.Kill(pid, syscall.SIGKILL)
-	for range time.Tick(5 * time.Millisecond) {
-		if b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline"); err != nil || len(b) == 0 {
-			return
-		}
-	}
+	waittest.UntilContext(waittest.Context(c.t), c.t, "the end of the supervisor", func() bool {
+		b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
+		return err != nil || len(b) == 0
+	})
 }
 
 // pids are the processes of the gated job, in the order of their start.

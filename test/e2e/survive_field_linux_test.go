@@ -17,6 +17,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -57,7 +58,7 @@ const fieldAddr = "10.0.0.1:7480"
 func newField(ctx context.Context, t *testing.T, flags ...string) *field {
 	t.Helper()
 	if err := netns.Available(); err != nil {
-		t.Skipf("what has to be survived happens to machines of the test: %v", err)
+		envtest.Missing(t, "what has to be survived happens to machines of the test:", err)
 	}
 	f := &field{t: t, ctx: ctx, dir: t.TempDir(), net: netns.NewSwitch(1), hosts: map[string]*fieldHost{}, flags: flags}
 	f.env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config"))

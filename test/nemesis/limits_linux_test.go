@@ -23,6 +23,8 @@ var (
 //	make nemesis-limits NEMESIS='-duration 20m -amount 60000'
 //
 // In the short life every process has the clock of the machine.
+//
+//test:norace
 func TestLimitsKept(t *testing.T) {
 	t.Parallel()
 	o := options(t)

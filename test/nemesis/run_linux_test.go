@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 )
 
@@ -59,10 +60,7 @@ func programs(t *testing.T, flags ...string) (volley, task string) {
 func options(t *testing.T) Options {
 	t.Helper()
 	if err := netns.Available(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		envtest.Missing(t, err)
 	}
 	o := Options{Seed: *seed, Mode: Mode(*mode), Duration: *duration, Tasks: *tasks, Lease: *lease, Logf: t.Logf, Dir: t.TempDir()}
 	if *keep != "" {

@@ -6,18 +6,21 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
 	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 // TestPlatforms: all packages, and their tests, fit together on every platform, without
 // cgo. Types are checked from the sources: to compile what we depend on for each
 // platform takes twenty times as long, and finds nothing more in code without assembly.
+//
+//test:system
 func TestPlatforms(t *testing.T) {
 	t.Parallel()
 	// The machine's own is built anyway, and no file is for darwin/amd64 alone. `make cross` builds all.
@@ -29,6 +32,8 @@ func TestPlatforms(t *testing.T) {
 }
 
 // TestPlatformsFindsErrors: what only one platform has cannot be used on others.
+//
+//test:system
 func TestPlatformsFindsErrors(t *testing.T) {
 	t.Parallel()
 	file := root(t) + "/test/treetest/doc.go"
@@ -76,7 +81,7 @@ func typeErrors(t *testing.T, target string, overlay map[string][]byte, patterns
 	dir := root(t)
 	all, err := packages.Load(&packages.Config{
 		Dir: dir, Fset: platformFiles, Tests: true, Overlay: overlay,
-		Env:  append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch),
+		Env:  append(envtest.ShellEnviron(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch),
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesSizes,
 		ParseFile: func(set *token.FileSet, name string, src []byte) (*ast.File, error) {
 			if strings.HasPrefix(name, dir) {

@@ -177,7 +177,7 @@ func TestSources(t *testing.T) {
 	t.Parallel()
 	files := realSources(t)
 	for _, bad := range slices.Concat(
-		checkSPDX(files), checkDocs(files), checkSleep(files, sleepers), checkPure(files), checkPatterns(files),
+		checkSPDX(files), checkDocs(files), checkSleep(files, sleepers), checkPure(files), checkPatterns(files), checkIsolation(files),
 	) {
 		t.Error(bad)
 	}

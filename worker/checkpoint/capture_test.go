@@ -73,6 +73,9 @@ func TestCommitAtPause(t *testing.T) {
 }
 
 // TestMomentOfMany: the directory has so many files that to list them takes longer than it pauses.
+//
+//test:system
+//test:norace
 func TestMomentOfMany(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

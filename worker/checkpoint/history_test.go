@@ -195,6 +195,9 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // TestManySmall: five thousand files are few objects.
+//
+//test:system
+//test:norace
 func TestManySmall(t *testing.T) {
 	t.Parallel()
 	const n = 5_000

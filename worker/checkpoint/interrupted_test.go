@@ -77,6 +77,8 @@ func removes(name string) []step {
 // TestInterruptedSave: programs are killed after each step of their second save, and a second after
 // the last. What comes back is the first save, the second, or what there is: "1", "2", "=". Nothing
 // is "-": then the program begins anew.
+//
+//test:system
 func TestInterruptedSave(t *testing.T) {
 	t.Parallel()
 	large := func(n int) string { return noise(uint64(n), 20_000) }

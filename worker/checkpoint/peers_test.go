@@ -188,6 +188,9 @@ func TestMoves(t *testing.T) {
 
 // TestBadPeers: whatever others do, a restore has the right bytes, takes a bounded time
 // longer, and does not ask them again soon.
+//
+//test:system
+//test:norace
 func TestBadPeers(t *testing.T) {
 	t.Parallel()
 	const blocks = 17
@@ -269,6 +272,9 @@ func TestBadPeers(t *testing.T) {
 }
 
 // TestNobodyGives: a hundred machines say that they have a model, and none answers.
+//
+//test:system
+//test:norace
 func TestNobodyGives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -322,6 +328,9 @@ func (s *slowStore) Get(ctx context.Context, key string, offset, n int64) (io.Re
 
 // TestHundredBegin: a hundred machines begin with one model in the same moment, and hear of
 // each other a while later.
+//
+//test:system
+//test:norace
 func TestHundredBegin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,8 @@ import (
 
 // TestStaysOpen: files that stay open do not keep others out of a checkpoint. One that is being
 // saved does.
+//
+//test:system
 func TestStaysOpen(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

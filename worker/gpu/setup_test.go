@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	_ "github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 func TestWarnOfSetup(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/worker/diskspace"
 )
 
+//test:system
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()
@@ -44,6 +45,8 @@ func TestFullDisk(t *testing.T) {
 }
 
 // TestOwnGroup: a store in a directory that a team shares does not get the team's group.
+//
+//test:system
 func TestOwnGroup(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()

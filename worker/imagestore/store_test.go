@@ -187,6 +187,7 @@ func checkLinksAndTimes(t *testing.T, root string) {
 	}
 }
 
+//test:system
 func TestTenThousandFiles(t *testing.T) {
 	t.Parallel()
 	var all entries

@@ -13,6 +13,8 @@ import (
 )
 
 // Linux refuses to set a memory limit of version 1 while a signal is pending, such as another task's SIGCHLD.
+//
+//test:system
 func TestCgroupIsMadeDespiteSignals(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t, Options{})

@@ -87,6 +87,8 @@ func TestSmallLimitNeedsSmallerPeak(t *testing.T) {
 }
 
 // TestResultsInReusedCgroup: a task is blamed neither for the memory of the one before it nor for its end.
+//
+//test:system
 func TestResultsInReusedCgroup(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t, Options{})

@@ -61,6 +61,8 @@ func abandon(t *testing.T, l *scopeLocks) {
 }
 
 // TestAbandonedScopeOfThisMachine: the kernel's file system has the locks and the bit too.
+//
+//test:system
 func TestAbandonedScopeOfThisMachine(t *testing.T) {
 	t.Parallel()
 	var parent string

@@ -21,10 +21,7 @@ import (
 var discard = slog.New(slog.DiscardHandler)
 
 func TestMain(m *testing.M) {
-	// What a developer has set for real services is not for these.
-	for _, name := range []string{"AWS_EC2_METADATA_DISABLED", "AWS_EC2_METADATA_SERVICE_ENDPOINT", "GCE_METADATA_HOST"} {
-		_ = os.Unsetenv(name)
-	}
+	_ = os.Unsetenv("AWS_EC2_METADATA_DISABLED") // the tests ask fakes
 	goleak.VerifyTestMain(m)
 }
 

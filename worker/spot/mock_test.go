@@ -11,18 +11,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
 // TestMock watches AWS's own mock of the metadata service, as a process: our fake could
 // share our mistakes.
+//
+//test:system
 func TestMock(t *testing.T) {
 	t.Parallel()
 	mock := filepath.Join(t.TempDir(), "ec2-metadata-mock")
 	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
 	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
 	build.Dir = filepath.Join("..", "..", "internal", "tools", "metadatamock")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // also under the race detector, so that it is compiled once
+	build.Env = append(envtest.ShellEnviron(), "CGO_ENABLED=0") // also under the race detector, so that it is compiled once
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the mock: %v\n%s", err, out)
 	}

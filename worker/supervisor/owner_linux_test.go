@@ -15,6 +15,8 @@ import (
 
 // TestSocketOfRoot: the socket that a supervisor of root has left does not keep another user, to
 // whom the directory belongs, from starting one.
+//
+//test:system
 func TestSocketOfRoot(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

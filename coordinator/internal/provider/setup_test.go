@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//test:norace
+
 package provider
 
 import (
@@ -7,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	_ "github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 func TestSetupScript(t *testing.T) {

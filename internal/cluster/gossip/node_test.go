@@ -134,6 +134,8 @@ func TestSuspectRefutes(t *testing.T) {
 	})
 }
 
+//test:system
+//test:norace
 func TestLossIsNoDeath(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -181,6 +183,9 @@ func TestPartitionHeals(t *testing.T) {
 
 // TestMassRestart restarts everybody at once, some at other addresses, so that
 // what is known of the predecessors goes around while they come back.
+//
+//test:system
+//test:norace
 func TestMassRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -339,6 +344,7 @@ func TestRotation(t *testing.T) {
 //	go test ./internal/cluster/gossip -run TestManyMembers -v -members 500
 var members = flag.Int("members", 150, "members of TestManyMembers")
 
+//test:system
 func TestManyMembers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 )
 
+//test:system
 func TestWholeOrNotAtAll(t *testing.T) {
 	server := s3test.Start(t)
 	server.Bucket("bucket")

@@ -355,6 +355,7 @@ func (r *randomRule) visitMoments(named, day int, visit func(int)) {
 	}
 }
 
+//test:system
 func TestNextEqualsBruteForce(t *testing.T) {
 	t.Parallel()
 	// Lord Howe changes by half an hour, Santiago at midnight, and Apia left out 2011-12-30.

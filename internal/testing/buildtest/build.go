@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 const module = "github.com/volley-batch/volley/"
@@ -100,7 +102,7 @@ func Run(m *testing.M) int {
 
 func run(ctx context.Context, cgo string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED="+cgo)
+	cmd.Env = append(envtest.ShellEnviron(), "CGO_ENABLED="+cgo)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
@@ -27,13 +28,12 @@ type Testbed struct {
 	Env []string
 }
 
-// Start starts "ssh" or "slurm". Where it cannot run, it says that the test is left out and returns nil.
+// Start starts "ssh" or "slurm". Where it cannot run, it ends the test with [envtest.Missing].
 func Start(t *testing.T, kind string) *Testbed {
 	t.Helper()
 	server := map[string]string{"ssh": "/usr/sbin/sshd", "slurm": "/usr/sbin/slurmd"}[kind]
 	if _, err := os.Stat(server); err != nil || kind == "slurm" && os.Getuid() != 0 {
-		t.Logf("left out: it needs %s (make deps), and for Slurm root", server)
-		return nil
+		envtest.Missing(t, "it needs "+server+" (make deps), and for Slurm root")
 	}
 	dir, err := os.MkdirTemp("", kind) // t.TempDir is too long for sockets, and closed to the users of tasks
 	if err := errors.Join(err, os.Chmod(dir, 0o755)); err != nil {

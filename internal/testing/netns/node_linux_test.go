@@ -14,6 +14,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/envtest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 func TestMain(m *testing.M) {
@@ -96,10 +99,7 @@ func play(role string) error {
 func available(t *testing.T) {
 	t.Helper()
 	if err := Available(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		envtest.Missing(t, err)
 	}
 }
 
@@ -191,9 +191,7 @@ func TestNodeEnds(t *testing.T) {
 			<-time.After(10 * time.Millisecond)
 		}
 	}
-	for !strings.Contains(out(), "away") {
-		<-time.After(10 * time.Millisecond)
-	}
+	waittest.Until(t, "the word away", func() bool { return strings.Contains(out(), "away") })
 	count(2)
 	if err := a.Signal(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -208,9 +206,7 @@ func TestNodeEnds(t *testing.T) {
 	}
 	count(0)
 	_, again := run(t, a, "stay")
-	for !strings.Contains(again(), "away") {
-		<-time.After(10 * time.Millisecond)
-	}
+	waittest.Until(t, "the word away", func() bool { return strings.Contains(again(), "away") })
 	if err := a.Close(); err != nil {
 		t.Error(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // pipe is a port in memory: what a node would send, and what it is sent.
@@ -140,13 +142,9 @@ func TestSwitchCutsWhatWaits(t *testing.T) {
 	s, a, b := pair(t)
 	s.Set(hostA, hostB, Link{Delay: 50 * time.Millisecond})
 	a.out <- packet(hostA, hostB, 1)
-	for s.Traffic().Passed == 0 {
-		<-time.After(time.Millisecond)
-	}
+	waittest.Until(t, "a packet that is passed", func() bool { return s.Traffic().Passed > 0 })
 	s.Set(hostA, hostB, Link{Drop: true})
-	for s.Traffic().Cut == 0 {
-		<-time.After(time.Millisecond)
-	}
+	waittest.Until(t, "a packet that is cut", func() bool { return s.Traffic().Cut > 0 })
 	s.Heal()
 	a.out <- packet(hostA, hostB, 2)
 	if p := <-b.in; binary.BigEndian.Uint16(p[20:]) != 2 {

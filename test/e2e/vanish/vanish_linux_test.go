@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
@@ -317,10 +318,7 @@ run: |
 func TestVanish(t *testing.T) {
 	t.Parallel()
 	if err := netns.Available(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		envtest.Missing(t, err)
 	}
 	n, flags, limit := *rounds, []string(nil), 8*time.Minute
 	if n == 0 {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
@@ -106,10 +107,7 @@ const (
 func newField(ctx context.Context, t *testing.T, volley string, workers, cpus int, seed uint64, flags ...string) *field {
 	t.Helper()
 	if err := netns.Available(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		envtest.Missing(t, err)
 	}
 	f := &field{t: t, ctx: ctx, dir: t.TempDir(), volley: volley, net: netns.NewSwitch(seed), store: s3test.Start(t), calm: map[string]bool{}}
 	t.Cleanup(f.net.Close)

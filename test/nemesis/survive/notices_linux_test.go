@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // toLive is what a notice leaves a machine. Tasks with checkpoints are stopped at once then.
@@ -30,6 +32,7 @@ func buildMock(t *testing.T) string {
 	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
 	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
 	build.Dir = filepath.Join("..", "..", "..", "internal", "tools", "metadatamock")
+	build.Env = envtest.ShellEnviron()
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the mock: %v\n%s", err, out)
 	}
@@ -110,6 +113,12 @@ type notices struct {
 func (f *field) warn(w *server, by warner, seed uint64, n *notices) {
 	r := rand.New(rand.NewPCG(seed, 4))
 	book := notebook{path: f.path("notes", w.Name())}
+	// Tasks also end by themselves, so only a notice that was heard counts as progress.
+	stalled := time.AfterFunc(waittest.Patience, func() {
+		f.t.Errorf("no task of %s has heard a notice for %v", w.Name(), waittest.Patience)
+		f.giveUp()
+	})
+	defer stalled.Stop()
 	wait := func(ok func() bool) {
 		for f.ctx.Err() == nil && !ok() {
 			_ = clock.Sleep(f.ctx, 20*time.Millisecond)
@@ -149,6 +158,7 @@ func (f *field) warn(w *server, by warner, seed uint64, n *notices) {
 			n.left.Add(1) // all had just ended
 			continue
 		}
+		stalled.Reset(waittest.Patience)
 		n.mu.Lock()
 		n.detected = append(n.detected, heard.Sub(at))
 		if _, ok := by.(*mock); ok {

@@ -106,7 +106,7 @@ func TestSurvive(t *testing.T) {
 			m.w.args[i+1] = "ec2"
 		}
 	}
-	m.w.env = append(slices.Clip(f.env), "AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:"+mockPort)
+	m.w.env = append(slices.Clip(f.env), "AWS_EC2_METADATA_DISABLED=false", "AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:"+mockPort)
 	f.join()
 	if *nNotices > 0 {
 		t.Run("notices", func(t *testing.T) { f.on(t).testNotices(m) })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider/ec2/ec2test"
 	"github.com/volley-batch/volley/coordinator/internal/provider/providertest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 )
 
 const moduleRoot = "../../../../"
@@ -62,8 +63,7 @@ func TestCallsFollowModelAndPolicy(t *testing.T) {
 	}
 	python, err := exec.LookPath(moduleRoot + ".bin/aws-clients/bin/python")
 	if err != nil {
-		t.Log("the check against botocore's model is left out: run `make aws-clients`")
-		return
+		envtest.Missing(t, "the check against botocore's model is left out: run `make aws-clients`")
 	}
 	check := exec.CommandContext(t.Context(), python, "testdata/check_model.py")
 	check.Stdin = &calls

@@ -55,11 +55,9 @@ func newBackend(t *testing.T, open func(provider.Config) (provider.Provider, err
 
 func enterTestbed(t *testing.T, kind string) *hoststest.Testbed {
 	bed := hoststest.Start(t, kind)
-	if bed != nil {
-		for _, variable := range bed.Env {
-			name, value, _ := strings.Cut(variable, "=")
-			t.Setenv(name, value)
-		}
+	for _, variable := range bed.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
 	}
 	return bed
 }

@@ -49,9 +49,7 @@ func testPilots(t *testing.T, b Backend, waiting *volleyv1.Provider, reason stri
 }
 
 func TestSlurm(t *testing.T) {
-	if enterTestbed(t, "slurm") == nil {
-		return
-	}
+	enterTestbed(t, "slurm")
 	for name, value := range map[string]string{"SLURM_MEM_PER_CPU": "9999", "SBATCH_ARRAY_INX": "1-3", "SQUEUE_PARTITION": "short", "SLURM_TIME_FORMAT": "relative"} {
 		t.Setenv(name, value)
 	}

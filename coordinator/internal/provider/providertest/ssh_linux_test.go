@@ -54,9 +54,6 @@ func awaitTunnel(t *testing.T, socket, name string) {
 
 func TestSSH(t *testing.T) {
 	bed := enterTestbed(t, "ssh")
-	if bed == nil {
-		return
-	}
 	// The suite goes through the user's open masters, without which it could not log in.
 	control := "-oControlPath=" + bed.Dir + "/master-%n"
 	for _, host := range []string{"gpu1", "gpu2"} {

@@ -28,6 +28,8 @@ func wantError(t *testing.T, err error, parts ...string) {
 }
 
 // TestGateway runs against a real server, which checks signatures.
+//
+//test:system
 func TestGateway(t *testing.T) {
 	server := s3test.Start(t)
 	server.Setenv()

@@ -56,6 +56,7 @@ func newCutter(t *testing.T, bucket string) *cutter {
 	return k
 }
 
+//test:system
 func TestBodyResumes(t *testing.T) {
 	t.Parallel()
 	server := s3test.Start(t)
@@ -102,6 +103,8 @@ func TestBodyResumes(t *testing.T) {
 }
 
 // TestBodyReplaced: what continues must be the same object.
+//
+//test:system
 func TestBodyReplaced(t *testing.T) {
 	t.Parallel()
 	k := newCutter(t, s3test.Start(t).Bucket("bucket"))

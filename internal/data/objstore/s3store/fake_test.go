@@ -66,6 +66,8 @@ func fake(t *testing.T, wrap func(http.Handler) http.Handler) *Store {
 	return openURL(t, "s3://bucket/some/prefix?endpoint="+server.URL, s3test.SecretKey)
 }
 
+//test:system
+//test:norace
 func TestFake(t *testing.T) {
 	t.Parallel()
 	objstoretest.Run(t, func(t *testing.T) objstore.Store {
@@ -126,6 +128,8 @@ func TestProbe(t *testing.T) {
 }
 
 // TestRetries has a server fail once in ways that a second try can mend.
+//
+//test:system
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(w http.ResponseWriter, r *http.Request, over chan struct{}){

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 )
 
+//test:system
 func TestGateway(t *testing.T) {
 	t.Parallel()
 	server := s3test.Start(t)
@@ -25,6 +26,7 @@ func TestGateway(t *testing.T) {
 	})
 }
 
+//test:system
 func TestGatewayRefuses(t *testing.T) {
 	t.Parallel()
 	server := s3test.Start(t)
@@ -54,6 +56,8 @@ func TestGatewayRefuses(t *testing.T) {
 
 // TestDigested: the SHA-256 that a writer knows is the one that is signed, and so the server
 // refuses a body that has another.
+//
+//test:system
 func TestDigested(t *testing.T) {
 	t.Parallel()
 	s := openURL(t, s3test.Start(t).Bucket("bucket"), s3test.SecretKey)
@@ -95,6 +99,8 @@ func (h *halfway) Read(p []byte) (int, error) {
 
 // TestGatewayKilled kills the server in the middle of a Put, and starts it again at once
 // or when the Put has ended.
+//
+//test:system
 func TestGatewayKilled(t *testing.T) {
 	t.Parallel()
 	for name, soon := range map[string]bool{"back soon": true, "back later": false} {

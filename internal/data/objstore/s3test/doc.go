@@ -5,5 +5,5 @@
 // which can be killed, and dies with the test.
 //
 // Go builds it when it is first needed, from the versions that internal/tools/s3 pins, and
-// keeps it in its cache. That takes minutes, so `make test` does it before the tests.
+// keeps it in its cache. That takes minutes, so `make test-system` does it before the tests.
 package s3test

@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 )
 
@@ -46,7 +47,7 @@ var program = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(filepath.Dir(string(mod)), "internal", "tools", "s3", "go.mod")
 	// -n builds the tool, and says where it is instead of running it.
 	cmd := exec.Command("go", "tool", "-modfile="+file, "-n", "versitygw")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(envtest.ShellEnviron(), "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -69,6 +70,7 @@ type Server struct {
 // Start starts a server, which ends with the test.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
+	envtest.RefuseQuickTier(tb, "an S3 server")
 	s := &Server{tb: tb, addr: porttest.Addr(tb), root: tb.TempDir()}
 	tb.Cleanup(s.Kill)
 	s.Restart()

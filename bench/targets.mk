@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Benchmarks. Included by the Makefile; paths begin at the top of the clone.
+
+# What `make bench` measures; see CONTRIBUTING.md.
+BENCH ?= .
+COUNT ?= 1
+BENCHTIME ?= 0.5s
+PKG ?= ./...
+
+# Flags for `make bench-peers`, for instance PEERS='-rounds 5 -only "volley|make"'.
+PEERS ?=
+
+# Flags for `make bench-warm`, for instance WARM='--rounds 5 --only volley pool'.
+WARM ?=
+
+# Flags for `make bench-checkpoints`, for instance CHECKPOINTS='-size 256MiB -rounds 3'.
+CHECKPOINTS ?=
+
+# Flags for `make bench-gpu`.
+GPU ?=
+
+# All of them take less than ten minutes on two cores. Packages run one after
+# the other: two that measure at once measure each other.
+BENCHMARKS = $(GO) test -p 1 -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) -count $(COUNT) -timeout 60m $(PKG)
+
+.PHONY: bench
+bench: ## Run benchmarks (BENCH=regexp PKG=./... COUNT=1 BENCHTIME=0.5s)
+	$(BENCHMARKS)
+
+.PHONY: bench-baseline
+bench-baseline: ## Record bench/baseline.txt, on a quiet machine (COUNT=6)
+	@set -e; out=$$(mktemp); trap 'rm -f "$$out"' EXIT; \
+	{ echo "# $$(date -u +%Y-%m-%d), $$(git rev-parse --short HEAD), $$(uname -sr), $$(getconf _NPROCESSORS_ONLN) CPUs, $$($(GO) env GOVERSION)"; \
+	$(BENCHMARKS); } >"$$out"; \
+	grep -v -e '^ok ' -e '^?' -e '^PASS' "$$out" >bench/baseline.txt; \
+	echo "bench/baseline.txt: $$(grep -c ^Benchmark bench/baseline.txt) results"
+
+.PHONY: bench-compare
+bench-compare: $(BENCHSTAT) ## Run benchmarks and compare with bench/baseline.txt
+	@test -f bench/baseline.txt || { echo 'there is no bench/baseline.txt: make bench-baseline records it'; exit 1; }
+	@set -e; out=$$(mktemp); trap 'rm -f "$$out"' EXIT; \
+	$(BENCHMARKS) >"$$out" || { cat "$$out"; exit 1; }; \
+	$(BENCHSTAT) bench/baseline.txt "$$out"
+
+BENCH_ONCE = $(GO) test -short -vet=off -run '^$$' -bench . -benchtime 1x -timeout 15m
+
+.PHONY: bench-once
+bench-once: ## Run every benchmark once with small inputs, so that none rots
+	@# Of the packages that have some: to link the tests of all others takes a minute.
+	CGO_ENABLED=0 $(BENCH_ONCE) $$(grep -rl '^func Benchmark' --include='*_test.go' . | grep -v '^./bench/limits/' | xargs -n 1 dirname | sort -u)
+	CGO_ENABLED=$(CGO) $(BENCH_ONCE) ./worker/gpu
+
+.PHONY: bench-peers
+bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, HyperQueue, podman, Apptainer, runc (Linux, root)
+	@mkdir -p .bench
+	CGO_ENABLED=0 $(GO) build -o .bench/peers ./bench/peers
+	.bench/peers $(PEERS)
+
+.PHONY: bench-warm
+bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
+	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
+
+.PHONY: bench-functions
+bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' joblib==1.6.0 ray==2.61.0
+	@.bench/venv/bin/python -m compileall -q python/src
+	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python -B bench/functions/map_times.py $(FUNCTIONS)
+
+.PHONY: bench-pools
+bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0
+	.bench/venv/bin/python -B bench/pools/first_result.py $(POOLS)
+
+.PHONY: bench-tables
+bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' numpy==2.4.6 pyarrow==27.0.0
+	.bench/venv/bin/python -B bench/tables/embeddings.py $(TABLES)
+
+.PHONY: bench-limits
+bench-limits: ## Compare how limits are kept with Redis, gubernator and others; writes docs/performance.md (LIMITS='-rounds 1')
+	@command -v redis-server >/dev/null || { [ "$$(id -u)" = 0 ] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends redis-server; }
+	@mkdir -p .bench
+	cd bench/limits/gubernator && CGO_ENABLED=0 $(GO) build -o $(CURDIR)/.bench/gubernator github.com/mailgun/gubernator/v2/cmd/gubernator
+	cd bench/limits && CGO_ENABLED=0 $(GO) build -o $(CURDIR)/.bench/limits .
+	PATH="$(CURDIR)/.bench:$$PATH" .bench/limits -write docs/performance.md $(LIMITS)
+
+.PHONY: bench-checkpoints
+bench-checkpoints: ## Compare checkpoints with s5cmd and rclone; writes docs/performance.md (CHECKPOINTS='-rounds 3')
+	@command -v rclone >/dev/null || { [ "$$(id -u)" = 0 ] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends rclone; }
+	@mkdir -p .bench
+	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/s5cmd/go.mod -o .bench/s5cmd github.com/peak/s5cmd/v2
+	VOLLEY_TEST_LONG=1 CGO_ENABLED=0 $(GO) test -count=1 -timeout 60m -v -run '^TestSpeed$$' ./bench/checkpoints -args -size 2GiB -rounds 5 -files 100000 -task 30 \
+		-s5cmd $(CURDIR)/.bench/s5cmd -rclone "$$(command -v rclone)" -write $(CURDIR)/docs/performance.md -results $(CURDIR)/bench/results $(CHECKPOINTS)
+
+.PHONY: bench-gpu
+bench-gpu: ## Measure a real NVIDIA GPU: figures, attribution, packing; status 3 without one (GPU='-tasks 64')
+	@mkdir -p .bench
+	CGO_ENABLED=1 $(GO) build -o .bench/volley ./cmd/volley
+	CGO_ENABLED=1 $(GO) build -o .bench/gpu ./bench/gpu
+	.bench/gpu -volley .bench/volley $(GPU)

@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Tests and checks of Python. Included by the Makefile; paths begin at the top of the clone.
+
+# Flags for pytest, for instance PYTEST='-k hydra'.
+PYTEST ?=
+
+# pytest runs the tests of python/ that have some marks ($2), in a virtual environment ($1).
+pytest = cd python && CGO_ENABLED=0 PYTHONDONTWRITEBYTECODE= PYTHONPATH= PYTEST_ADDOPTS= VOLLEY_BINARY='$(CURDIR)/.bin/host/volley' \
+	'$(CURDIR)/$(1)/bin/python' -m pytest -q -m '$(2)' $(PYTEST)
+
+.PHONY: .bin/python-tests
+.bin/python-tests:
+	@$(call install-python,$@,python/tests/requirements.txt,$(WITHOUT_PIP))
+
+.PHONY: .bin/python-tests-long
+.bin/python-tests-long:
+	@mkdir -p .bin && cat python/tests/requirements.txt python/tests/requirements-long.txt >$@.txt
+	@$(call install-python,$@,$@.txt)
+
+.PHONY: test-python
+test-python: .bin/host/volley .bin/python-tests ## Run the quick and the system tests of the Python package (PYTEST='-k hydra')
+	$(call pytest,.bin/python-tests,quick or system)
+
+.PHONY: test-python-quick test-python-system
+test-python-quick test-python-system: test-python-%: .bin/host/volley .bin/python-tests
+	$(call pytest,.bin/python-tests,$*)
+
+.PHONY: test-python-guides
+test-python-guides: .bin/host/volley .bin/python-tests-long
+	$(call pytest,.bin/python-tests-long,guides)
+
+.PHONY: test-python-long
+test-python-long: .bin/host/volley .bin/python-tests-long ## Run its slow tests and its guides: installs, clusters, a notebook, DataFrames
+	$(call pytest,.bin/python-tests-long,long or guides)
+
+# An interpreter that was installed with test.test_concurrent_futures.
+CPYTHON ?= python3
+
+.PHONY: test-python-futures
+test-python-futures: .bin/host/volley ## Run CPython's tests of concurrent.futures on volley.Executor (CPYTHON=python3.13)
+	@$(CPYTHON) -m venv --clear .bin/python-futures && .bin/python-futures/bin/pip install --quiet cloudpickle==3.1.3
+	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/host/volley' .bin/python-futures/bin/python python/tests/cpython_futures.py
+
+# The folders whose Python is checked. Add each new one.
+CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/browser
+
+.PHONY: lint-python
+lint-python: ## Lint and type-check Python
+	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt,$(WITHOUT_PIP))
+	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) python
+	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
+	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)

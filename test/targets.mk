@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# The parts of the tiers of tests, and tests outside the tiers. Included by the Makefile; paths begin at the top of the clone.
+
+# Of one package's tests: they must not be cut short on a busy machine.
+TIMEOUT ?= 30m
+
+# Flags for `go test`, for instance GOTEST='-v -run TestProject'.
+GOTEST ?=
+
+FUZZTIME ?= 10s
+
+CORES = $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+
+# How many parts of `make test-system` run at once: two, or one for every two cores. More would stretch
+# every wait, and clusters and polls use CPU for as long as they wait.
+TEST_GROUPS ?= $(shell echo $$(($(CORES) > 4 ? $(CORES) / 2 : 2)))
+
+# The race detector needs a C compiler. RACE=0 leaves it out.
+RACE ?= $(shell { command -v gcc || command -v clang; } >/dev/null 2>&1 && echo 1 || echo 0)
+RACE_FLAG = $(if $(filter 1,$(RACE)),-race)
+
+# One file for each group, with the tests that failed and ran again.
+RERUNS := $(CURDIR)/.bin/reruns
+
+# Cases of each property test.
+export RAPID_CHECKS ?= 40
+
+# Otherwise each process with the race detector sleeps for a second before it exits, and has the kernel
+# map new pages for the shadow of every allocation above 64 KiB.
+export GORACE ?= atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
+
+# It reads the marks of tests, such as //test:system.
+.PHONY: .bin/tiers
+.bin/tiers:
+	@$(call build-tool,go.mod,./test/tiers)
+
+# Only the race detector and NVML need cgo. All else is built without it, tests and linter alike, so that it
+# is compiled once. Vetting is left to `make lint`.
+TEST_FLAGS = -vet=off -timeout $(TIMEOUT) $(GOTEST)
+
+# only-group is the flag that has each package run only its tests of a group ($1).
+only-group = -exec "'$(CURDIR)/.bin/tiers' exec $(1)"
+
+# go-test runs a group ($1) with flags ($2).
+go-test = packages=$$(.bin/tiers packages $(1)) && CGO_ENABLED=0 $(GO) test $(call only-group,$(1)) $(TEST_FLAGS) $(2) $$packages
+
+# go-test-rerun runs the packages of a group ($1) and more ($4) with flags ($2), with or without cgo ($3).
+# A test that fails runs once more by itself, since machines are busy; not after a data race.
+go-test-rerun = packages=$$(.bin/tiers packages $(1)) && mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && \
+	CGO_ENABLED=$(3) $(GOTESTSUM) --format standard-quiet \
+	--rerun-fails=1 --rerun-fails-max-failures=8 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race \
+	--rerun-fails-report='$(RERUNS)/$@' --packages "$(4) $$packages" -- $(TEST_FLAGS) $(2)
+
+# Two more packages than cores run at once, since many tests wait for a timer or a disk.
+.PHONY: test-go-quick
+test-go-quick: TIMEOUT = 10m
+test-go-quick: .bin/tiers .bin/host/volley ## Run only the Go tests of make test
+	@$(call go-test,quick,-p $$(($(CORES) + 2)))
+
+.PHONY: test-processes
+test-processes: test-programs aws-clients uv playwright ## Run only the system tests without the race detector: clusters, simulations, much data
+	@$(call go-test-rerun,processes,$(call only-group,processes),0)
+
+.PHONY: test-concurrent
+test-concurrent: test-programs ## Run only the tests of concurrent code, in random order under the race detector
+	@$(call go-test-rerun,race,$(call only-group,race) $(RACE_FLAG) -shuffle=on,$(RACE))
+
+# Earlier names, for the groups that have their tests.
+.PHONY: test-serial test-bulk
+test-serial: test-go-quick test-processes
+test-bulk: test-processes
+
+.PHONY: race
+race: test-programs playwright uv ## Run whole packages of concurrent code, the sandbox and the commands' scripts under the race detector
+	@$(call go-test-rerun,race,-race -shuffle=on,1,./cmd/volley ./worker/sandbox)
+
+.PHONY: test-go-guides
+test-go-guides: .bin/tiers ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
+	@$(call go-test,guides,-count=1 -v)
+
+.PHONY: project-sklearn
+project-sklearn: ## Run a project with scikit-learn by hand, with volley run, and on workers that never saw it
+	@$(MAKE) --no-print-directory test-go-guides GOTEST='-run TestProjectWithScikitLearn'
+
+.PHONY: aws-pipelines
+aws-pipelines: ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
+	@$(MAKE) --no-print-directory test-go-guides GOTEST='-run TestAWSPipelines'
+
+LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
+
+.PHONY: test-long
+test-long: test-programs ## Run the tests with all their seeds and at full size
+	VOLLEY_TEST_LONG=1 GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test test-system RAPID_CHECKS=100 TIMEOUT=60m
+	$(MAKE) --no-print-directory test-python-long
+	$(LONG_TEST) ./test/e2e -run 'TestManyTasks|TestReuseEqualsFresh|TestGrow' -args -crawl-pages 5000 -many-tasks 10000 -reuse-seeds 20
+	$(LONG_TEST) ./test/e2e -run TestSchedulesAndFlowsSurviveKills -v -args -schedules 1000 -schedules-for 2m
+	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
+	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
+	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
+	$(LONG_TEST) ./examples/digits -run TestStopRulesSaveCompute -v -args -networks 120
+	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
+	$(LONG_TEST) ./coordinator/scheduler -run TestPreemptionKeepsItsRules -args -preemption-seeds 1000
+	$(LONG_TEST) ./coordinator/scheduler -run TestPoolsKeepTheirRules -args -pool-seeds 1000
+	$(LONG_TEST) ./coordinator/awsbatch -run TestStackGoesOnAfterAnyFailure -args -stack-stride 1
+	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
+	$(LONG_TEST) ./internal/data/objstore ./internal/data/objstore/s3store -args -objstore.full
+	$(LONG_TEST) ./test/nemesis -run 'TestNemesis$$'
+
+.PHONY: flaky
+flaky: ## List the tests that failed and ran again in the last make test-system
+	@list=$$(cat '$(RERUNS)'/* 2>/dev/null); \
+	if [ -n "$$list" ]; then echo 'These tests failed and ran again; those that passed then are FLAKY:'; echo "$$list"; \
+	else echo 'No test had to run again.'; fi
+
+# What several packages of tests build: once before them, and they find it in Go's cache.
+.PHONY: test-programs
+test-programs: deps $(GOTESTSUM) .bin/tiers .bin/host/volley
+	CGO_ENABLED=0 $(GO) tool -modfile=internal/tools/s3/go.mod -n versitygw >/dev/null
+
+.PHONY: deps
+deps: ## Install the system packages of make test-system (Debian, root), or name the missing ones
+	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
+		sshd:openssh-server slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium curl:curl; do \
+		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
+	done; \
+	for m in mpi4py torch sklearn; do \
+		/usr/bin/python3 -c "import importlib.util, sys; sys.exit(importlib.util.find_spec('$$m') is None)" 2>/dev/null || missing="$$missing python3-$$m"; \
+	done; \
+	if [ "$$(uname)" != Linux ]; then echo 'nothing to install: tests of Linux alone say that they are left out'; \
+	elif [ -z "$$missing" ]; then echo 'all that the tests need is there'; \
+	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then echo "installing with apt-get, for the tests:$$missing"; \
+		case $$missing in *openssh-server*) mkdir -p /etc/ssh; touch /etc/ssh/sshd_not_to_be_run; echo '/etc/ssh/sshd_not_to_be_run keeps the new sshd from serving port 22' ;; esac; \
+		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
+	else echo "missing, and the tests that need them say so:$$missing"; fi
+
+.PHONY: aws-clients
+aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
+	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt,$(WITHOUT_PIP)) || echo 'the tests of the AWS CLI and boto3 are left out'
+
+.PHONY: uv
+uv: ## Install uv for the tests, into .bin
+	@$(call install-python,.bin/uv,cmd/volley/testdata/uv-requirements.txt,$(WITHOUT_PIP)) || echo 'the test of uv is left out'
+
+.PHONY: playwright
+playwright: ## Install Playwright for the console's tests, into .bin
+	@$(call install-python,.bin/browser,test/browser/requirements.txt,$(WITHOUT_PIP)) || echo 'the test in a browser is left out'
+
+.PHONY: nemesis
+nemesis: ## Faults on a cluster in network namespaces (NEMESIS='-seed 7 -duration 1m -tasks 10000')
+	@mkdir -p .nemesis
+	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/everything.json $(NEMESIS)
+	$(GO) test -count=1 -timeout 60m -v -run '^TestNemesis$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/coordinators.json $(NEMESIS) -mode coordinators
+
+.PHONY: nemesis-limits
+nemesis-limits: ## Limits of a cluster while leaders and workers die (NEMESIS='-duration 20m -amount 60000')
+	@mkdir -p .nemesis
+	$(GO) test -count=1 -timeout 60m -v -run '^TestLimitsKept$$' ./test/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/limits.json $(NEMESIS)
+
+.PHONY: nemesis-checkpoints
+nemesis-checkpoints: ## Machines that go, crashes at every point, no store (NEMESIS='-notices 1000 -points 2000 -away 10m')
+	VOLLEY_TEST_LONG=1 $(GO) test -count=1 -timeout 120m -v -run '^TestSurvive$$' ./test/nemesis/survive -args -notices 200 -points 400 -away 1m -guard 90s $(NEMESIS)
+
+# Debian's Open MPI, which `make test-system` uses, is version 4.
+OPENMPI5 := $(CURDIR)/.bin/openmpi-5.0.11
+
+.PHONY: openmpi5
+openmpi5: $(OPENMPI5)/installed ## Run the MPI test with Open MPI 5 of conda-forge (Linux; needs micromamba)
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/e2e -run '^TestMPI$$' -count 1 -v -mpi '$(OPENMPI5)'
+
+$(OPENMPI5)/installed:
+	$(call install-conda,openmpi=5.0.11 mpi4py=4.1.1 python=3.14.8)
+	touch '$@'
+
+.PHONY: fuzz
+fuzz: ## Run every fuzz target for a short time (FUZZTIME=10s)
+	.ci/fuzz $(FUZZTIME)
+
+KUBERNETES := $(CURDIR)/.bin/kubernetes-1.34.3
+
+.PHONY: test-kubernetes
+test-kubernetes: dist-image dist-chart $(KUBERNETES)/installed ## Run the chart and pools on a real Kubernetes (Debian, root; needs micromamba)
+	@$(call install-debian,containerd runc containernetworking-plugins iproute2 openssl python3)
+	PATH="$(CURDIR)/.bin/image:$(KUBERNETES)/bin:$$PATH" test/kubernetes/with-cluster .bench/kubernetes '$(CURDIR)/test/kubernetes/scenarios' '$(IMAGE)'
+
+$(KUBERNETES)/installed:
+	$(call install-conda,kubernetes-server=1.34.3 kubernetes-node=1.34.3 \
+		kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4)
+	touch '$@'
