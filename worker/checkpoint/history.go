@@ -225,6 +225,16 @@ func (h *History) UpdateOutputs(ctx context.Context, keepLogs bool) error {
 	return nil
 }
 
+// SendOutputsOrGiveUp uploads the outputs of a task that has ended. After an error, checkpoints make do with the versions
+// that the store has.
+func (h *History) SendOutputsOrGiveUp(ctx context.Context) error {
+	_, err := h.uploadOutputs(ctx, outputRule{})
+	if err != nil {
+		h.outputs.hasGivenUp = true
+	}
+	return err
+}
+
 // NoteInterrupted says that the task has died at that time (zero: unknown), maybe while it wrote an output.
 func (h *History) NoteInterrupted(died time.Time) {
 	if h.outputs != nil {

@@ -36,7 +36,9 @@ type outputSet struct {
 	stored  storedFiles
 	// isLoaded says that stored has the outputs of the last checkpoint.
 	isLoaded bool
-	restored []*file
+	// hasGivenUp says that no more versions are uploaded: see History.SendOutputsOrGiveUp.
+	hasGivenUp bool
+	restored   []*file
 	// died is when the task was interrupted, or the zero time if that is unknown; nil: it was not.
 	died *time.Time
 }
@@ -179,6 +181,15 @@ type outputRule struct {
 	keepsLogs bool
 }
 
+// precedesSave reports whether a save counts on f as it is: f was written before, or is a stream that was begun before.
+func (o *outputSet) precedesSave(f *file, savedAt time.Time) bool {
+	if savedAt.IsZero() || f.stamp.lastChange().UnixMilli() <= savedAt.UnixMilli() {
+		return true
+	}
+	born := birthTime(filepath.Join(o.Dir, f.path))
+	return o.stored.byPath[f.path] == nil && born > 0 && born < savedAt.UnixNano()
+}
+
 // upload sends what the store lacks, and returns the outputs for a manifest.
 func (o *outputSet) upload(ctx context.Context, rule outputRule) (outputs []*file, _ error) {
 	committed := map[string]*file{}
@@ -193,9 +204,9 @@ func (o *outputSet) upload(ctx context.Context, rule outputRule) (outputs []*fil
 		toSend := filesToRepack(files)
 		for _, f := range files {
 			switch {
-			case !f.mode.IsRegular(), o.stored.has(f):
+			case !f.mode.IsRegular(), o.stored.has(f), o.hasGivenUp:
 			case rule.keepsLogs && isAppendedTo(root, committed[f.path], f):
-			case !rule.savedAt.IsZero() && f.stamp.lastChange().UnixMilli() > rule.savedAt.UnixMilli() && o.isHalfWritten(root, f):
+			case !o.precedesSave(f, rule.savedAt) && o.isHalfWritten(root, f):
 			default:
 				toSend = append(toSend, f)
 			}

@@ -50,10 +50,12 @@ func TestOutputsThatAreBeingWritten(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before, written, want string
 		flag                  int
+		precedesSave          bool
 		killed                bool
 		duringUpload          func(*os.File)
 	}{
 		"new model":           {written: second},
+		"stream":              {written: second, want: second, precedesSave: true},
 		"new log":             {written: "epoch 1\n", want: "epoch 1\n"},
 		"model that is saved": {before: first, flag: os.O_TRUNC, written: second, want: first},
 		"killed in that":      {before: first, flag: os.O_TRUNC, written: second, want: first, killed: true},
@@ -78,6 +80,12 @@ func TestOutputsThatAreBeingWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
+			if tt.precedesSave {
+				h.Last().UntilMs = later.Add(-time.Minute).UnixMilli()
+				if birthTime(f.Name()) == 0 { // this file system cannot tell it from a new model
+					tt.want = ""
+				}
+			}
 			if tt.killed {
 				h.NoteInterrupted(later)
 			}

@@ -1192,6 +1192,8 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		NotStarted:  r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED,
 		Lost:        r.Lost,
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
+
+		OutputsStored: s.outputs != nil && len(s.outputs.files) > 0,
 	})
 	r.Abandoned = r.Abandoned || sv.IsHandedOver()
 	s.outputs.removeRestoredLater(c, sv)

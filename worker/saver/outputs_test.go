@@ -3,12 +3,15 @@
 package saver
 
 import (
+	"context"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -126,6 +129,31 @@ func TestRanksGetTheirOwnOutputs(t *testing.T) {
 			}
 			runInTask(t, s, "echo "+name+" | tee "+name+".pt >> log")
 			finishTask(t, s, End{Completed: true})
+		}
+	}
+}
+
+// smallStore refuses large objects.
+type smallStore struct{ objstore.Store }
+
+func (s smallStore) Put(ctx context.Context, key string, body io.ReadSeeker, cond objstore.Condition) (objstore.Object, error) {
+	if size, _ := body.Seek(0, io.SeekEnd); size > 1000 {
+		return objstore.Object{}, objstore.ErrDenied
+	}
+	return s.Store.Put(ctx, key, body, cond)
+}
+
+// A checkpoint may lack outputs only if the result has them.
+func TestOutputsThatTheStoreRefuses(t *testing.T) {
+	t.Parallel()
+	for _, stored := range []bool{true, false} {
+		dir, err := objstore.OpenDir(t.TempDir())
+		must(t, err)
+		s := startTraining(t, openManager(t, t.TempDir(), smallStore{dir}), Task{JobID: "1", Lease: 1})
+		runInTask(t, s, "echo 1 > checkpoint/step; head -c 2000 /dev/zero > best.pt")
+		s.Stop()
+		if warning := s.Finish(End{OutputsStored: stored}); (warning == "") != stored || s.HasCommitted() != stored {
+			t.Errorf("outputs stored: %v: committed: %v, %q", stored, s.HasCommitted(), warning)
 		}
 	}
 }

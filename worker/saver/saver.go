@@ -750,6 +750,9 @@ func (s *Saver) Stop() {
 // stored within FinalCommitTimeout the directory stays, and Finish returns a warning for the user.
 func (s *Saver) Finish(end End) (warning string) {
 	defer s.manager.removeRunning(s)
+	if end.OutputsStored {
+		s.sendStoredOutputs()
+	}
 	switch {
 	case end.MayStillRun:
 		return ""
@@ -786,6 +789,19 @@ func (s *Saver) Finish(end End) (warning string) {
 		if !s.awaitRetry(ctx, err) {
 			return fmt.Sprintf("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
 		}
+	}
+}
+
+// sendStoredOutputs uploads outputs that are safe with the task's result. Only a rerun needs them in the checkpoint, so
+// the task must not lose its last one because they are too large for the store, or for FinalCommitTimeout.
+func (s *Saver) sendStoredOutputs() {
+	if s.history == nil || s.history.Last() == nil && !hasEntries(s.dir) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout/2)
+	defer cancel()
+	if err := s.history.SendOutputsOrGiveUp(ctx); err != nil && s.manager.finishCtx.Err() == nil {
+		s.log.Warn("the last checkpoint of a task that has succeeded lacks its newest outputs", "error", err)
 	}
 }
 

@@ -67,6 +67,8 @@ type End struct {
 	Signalled bool
 	// Completed: it has succeeded without being told to stop.
 	Completed bool
+	// OutputsStored: its outputs are stored for its result.
+	OutputsStored bool
 	// NotStarted: there was no process.
 	NotStarted bool
 	// Lost: how it has ended is not known.
