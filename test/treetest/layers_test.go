@@ -279,6 +279,7 @@ var layers = []layer{
 		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/runner", "worker/spool"},
 		reason: "it runs processes for an agent, and knows no job",
 	},
+	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
 		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
@@ -304,7 +305,6 @@ var layers = []layer{
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
 	{folder: "worker/records", allow: []string{"proto", "sharding", "internal", "worker/taskfile"}, reason: "it follows the records of a task, and starts no process"},
-	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
 	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
 	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
