@@ -217,7 +217,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		return nil, errors.Join(fmt.Errorf("open the coordinator: %w", err), log.Close())
 	}
 	s.dispatch.SetSecrets(secrets)
-	a := api.Config{Secrets: secrets, Workers: s.dispatch, Images: s.dispatch.Images(), Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.addServerInfo}
+	a := api.Config{Secrets: secrets, Workers: s.dispatch, Images: s.dispatch.Images(), Waits: s.dispatch.Waits(), Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.addServerInfo}
 	if c.Cluster != nil {
 		e.Reopen, e.Role, e.ConfirmReads = s.reopenJournal, s.leadershipChanged, s.pauses.pausedLately
 		s.peers.forward = s.newForwarder()

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
@@ -33,6 +34,7 @@ type jobDescriber struct {
 	engine  Engine
 	workers Workers
 	images  *dispatch.Images
+	waits   *taskwaits.Registry
 	points  *points.Cache
 	outputs *jobresults.OutputStore
 	logs    *logFetcher
@@ -77,7 +79,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.MultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images, jd.waits)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.MultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.Add(j, d.Child)
@@ -149,9 +151,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 }
 
 // liveJob is j.Proto with what only the sessions of workers know.
-func liveJob(st *state.State, j *state.Job, images *dispatch.Images) *volleyv1.Job {
+func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *taskwaits.Registry) *volleyv1.Job {
 	p := j.Proto()
-	p.ImageWait = images.Wait(st, j)
+	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
 	return p
 }
 

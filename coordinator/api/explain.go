@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/starttime"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -21,12 +22,13 @@ import (
 )
 
 // explainer serves ExplainJob. It adds to the scheduler's explanation what is
-// not in the state: waits for permits, images, idle GPUs, full disks, unreachable
-// checkpoint stores, and the estimate of the start.
+// not in the state: waits for permits, images, idle GPUs, the waits that workers
+// report, and the estimate of the start.
 type explainer struct {
 	engine  Engine
 	workers Workers
 	images  *dispatch.Images
+	waits   *taskwaits.Registry
 	permits Permits // may be nil
 	starts  starttime.Cache
 }
@@ -47,13 +49,12 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequest, findCause bool) (*volleyv1.ExplainJobResponse, error) {
 	var out *volleyv1.ExplainJobResponse
 	var held gpuHolders
-	var starting []leasedTask
+	var subject string // see explainWaits
 	var limits []*volleyv1.LimitUse
 	var asked []string    // limits from which running tasks may request permits
 	var refusing []string // limits whose refusals may have caused the job's failures
 	var id string
 	var places []waitingNode
-	var hasUnstarted bool
 	var imageWait *volleyv1.ImageWait
 	var question starttime.Question
 	whole := false
@@ -64,7 +65,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 				j, task = point, nil
 			}
 			h := e.explainHints(st, j)
-			h.Limit, h.Requests = wait, requests
+			waits := e.waits.OfJob(st, j, task)
+			h.Limit, h.Requests, h.TasksWait = wait, requests, len(waits) > 0
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
 			out = cmp.Or(flows.Explain(st, j, task, request.RightsOf(ctx).AccessTo(st, j) != request.SeeJob), out)
 			if findCause {
@@ -72,7 +74,12 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 				out.Cause = finder.findRootCause(chainLink{j, task})
 			}
 			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
-			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
+			out.Waits, imageWait = waits, e.images.Wait(st, j)
+			if task != nil {
+				subject = request.TaskNoun(j) + " " + indexedID(j, *task)
+			} else if j.Size == 1 || len(waits) == 1 && out.GetState() != volleyv1.JobState_JOB_STATE_RUNNING && j.Counts().GetRunning() == 0 {
+				subject = "job " + j.IDString()
+			}
 			if req.GetBrief() {
 				out.Failures, out.Turn = nil, nil
 			} else if point != nil {
@@ -92,7 +99,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 				explainEarlyStop(out, j, task)
 			}
 			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
-			if hasUnstarted = j.Counts().GetStarting() > 0; hasUnstarted {
+			if j.Counts().GetStarting() > 0 {
 				limits = j.Spec.GetLimits()
 			}
 			asked = nil
@@ -107,6 +114,11 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 	// Outside the view, which blocks the engine's loop.
 	wait, requests := e.limitWait(ctx, id, limits), (*scheduler.LimitWait)(nil)
 	if wait == nil {
+		for _, w := range out.GetWaits() {
+			if w.GetKey() != "" { // its requests wait for that site, and not for the rate
+				asked = slices.DeleteFunc(asked, func(name string) bool { return name == w.GetLimit() })
+			}
+		}
 		requests = e.requestWait(ctx, id, asked)
 	}
 	if wait != nil || requests != nil {
@@ -116,12 +128,9 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 	}
 	out.Remarks = append(e.refusalRemarks(ctx, question.Job, refusing), out.Remarks...)
 	e.estimateStart(ctx, out.Turn, question)
+	explainWaits(out, subject, requests != nil && requests.Long, time.Now())
 	e.explainIdleGPUs(out, held)
-	e.explainStoreWait(out, starting)
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
-		if hasUnstarted {
-			e.explainFullDisk(out, "job "+id, places)
-		}
 		explainImageWait(out, "job "+id, imageWait, time.Now())
 	}
 	e.explainDisconnected(out, places)
@@ -164,7 +173,7 @@ func (e *explainer) estimateStart(ctx context.Context, turn *volleyv1.Turn, q st
 	r, ok := e.starts.Estimate(q, now, func() *starttime.Model {
 		var m *starttime.Model
 		if err := request.ViewJobByNumber(ctx, e.engine, q.Job, func(st *state.State, j *state.Job) {
-			m = starttime.Capture(st, j, now.UnixMilli())
+			m = starttime.CaptureWithWaits(st, j, now.UnixMilli(), e.waits.OfLease)
 		}); err != nil {
 			return nil // the explanation is of use without it
 		}
@@ -266,44 +275,6 @@ func (e *explainer) explainIdleGPUs(out *volleyv1.ExplainJobResponse, h gpuHolde
 	}
 }
 
-// maxStarting bounds the starting tasks that one explanation inspects.
-const maxStarting = 16
-
-// startingTasks returns the first task of each lease, or the given task, if the
-// job has checkpoints and tasks are starting.
-func startingTasks(st *state.State, j *state.Job, task *uint64) (list []leasedTask) {
-	if j.Spec.GetCheckpoint() == nil || j.Counts().GetStarting() == 0 {
-		return nil
-	}
-	for _, id := range j.Leases() {
-		l := st.Lease(id)
-		i, ok := l.First()
-		if task != nil {
-			i, ok = *task, l.Holds(*task)
-		}
-		if ok && len(list) < maxStarting {
-			list = append(list, leasedTask{name: taskID(j, i), node: st.Worker(l.Worker).Name(), worker: l.Worker, ref: dispatch.TaskRef{Lease: id, Index: i}})
-		}
-	}
-	return list
-}
-
-// explainStoreWait reports that a dispatched job is waiting for its checkpoint
-// store, if it is.
-func (e *explainer) explainStoreWait(out *volleyv1.ExplainJobResponse, starting []leasedTask) {
-	if out.GetTier() != volleyv1.WaitTier_WAIT_TIER_DISPATCHING {
-		return
-	}
-	for _, t := range starting {
-		if e.workers.Task(t.worker, t.ref).Saving.GetTrouble() == 0 {
-			continue
-		}
-		out.Reason = fmt.Sprintf("task %s waits for the store of its checkpoints, which does not answer on node %s; without its checkpoints it would start from scratch", t.name, t.node)
-		out.Remedy = "the worker keeps trying; its log has the answers of the store"
-		return
-	}
-}
-
 // maxWaitingNodes bounds the nodes of a job that one explanation inspects.
 const maxWaitingNodes = 1000
 
@@ -338,24 +309,24 @@ func (e *explainer) explainDisconnected(out *volleyv1.ExplainJobResponse, places
 	}
 }
 
-// explainFullDisk adds that tasks are waiting for disk space on their node, if
-// they are. In a running array this can happen while other tasks run.
-func (e *explainer) explainFullDisk(out *volleyv1.ExplainJobResponse, what string, places []waitingNode) {
-	for _, p := range places {
-		d := e.workers.Disk(p.worker)
-		if d == nil {
-			continue
-		}
-		reason := fmt.Sprintf("for disk space on node %s: %s", p.name, render.DiskShortage(d))
-		if out.State == volleyv1.JobState_JOB_STATE_RUNNING {
-			out.Reason += "; other tasks wait " + reason
-		} else {
-			out.Reason = what + " waits " + reason
-		}
-		out.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
-		out.Remedy = "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
+// maxExplainedWaits is how many causes a reason names.
+const maxExplainedWaits = 3
+
+// explainWaits puts out.Waits into the reason. subject names the job or task if the wait is all there is to say, and is
+// empty otherwise. If namesLimit is set, the reason already says why a whole limit grants nothing.
+func explainWaits(out *volleyv1.ExplainJobResponse, subject string, namesLimit bool, now time.Time) {
+	waits := slices.DeleteFunc(slices.Clone(out.GetWaits()), func(w *volleyv1.Wait) bool { return namesLimit && w.GetLimit() != "" && w.GetKey() == "" })
+	if len(waits) == 0 {
 		return
 	}
+	if out.GetTier() != volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
+		out.Tier, out.Remedy = render.WaitTier(waits[0]), render.WaitRemedy(waits[0])
+	}
+	if subject != "" {
+		out.Reason = subject + " waits " + render.WaitCause(waits[0], now)
+		return
+	}
+	out.Reason += "; " + render.Waits(waits[:min(len(waits), maxExplainedWaits)], now)
 }
 
 // explainImageWait adds that tasks are waiting for the job's image, if wait is not nil.

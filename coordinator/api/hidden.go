@@ -28,7 +28,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"Job": {
 		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
-		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
+		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits",
 		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id",
 	},
 	"Event": {
@@ -52,6 +52,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"Image":        {"name", "digest"},
 	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "point_job", "point_rank", "status_reason", "saving", "terminated"},
 	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
+	"Wait":         {"kind", "limit", "since", "until", "node", "tasks"},
 	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
 
 	"CheckpointSource": everyField, "Counts": everyField, "Dependency": everyField, "GpuRequest": everyField, "GpuUsage": everyField,
@@ -109,6 +110,9 @@ func publicStatus(reason string) string {
 // redactExplanation removes what the tasks of a job have said, and the paths that it mounts.
 func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
 	e.Remarks = nil
+	for i, w := range e.GetWaits() {
+		e.Waits[i] = redact(w)
+	}
 	e.Failures = redactFailures(e.GetFailures())
 	failed := e.GetState() == volleyv1.JobState_JOB_STATE_FAILED
 	multi := j.MultiNode()

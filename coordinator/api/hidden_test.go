@@ -22,6 +22,7 @@ var privateFields = map[protoreflect.Name]string{
 	"EnvVar":       "value",
 	"Secret":       "value sealed",
 	"Retry":        "rules",
+	"Wait":         "detail key",
 	"LimitUse":     "costs key spacing_ms",
 	"NodeGroup":    "command run",
 	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks",

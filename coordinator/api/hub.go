@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -21,6 +22,7 @@ import (
 type hub struct {
 	engine Engine
 	images *dispatch.Images
+	waits  *taskwaits.Registry
 
 	mu     sync.Mutex
 	topics map[uint64]*topic
@@ -69,8 +71,8 @@ type watcher struct {
 	interval time.Duration
 }
 
-func newHub(e Engine, images *dispatch.Images) *hub {
-	return &hub{engine: e, images: images, topics: map[uint64]*topic{}, closed: make(chan struct{})}
+func newHub(e Engine, images *dispatch.Images, waits *taskwaits.Registry) *hub {
+	return &hub{engine: e, images: images, waits: waits, topics: map[uint64]*topic{}, closed: make(chan struct{})}
 }
 
 func (h *hub) close() {
@@ -132,6 +134,15 @@ func (h *hub) imagesChanged() {
 	}
 }
 
+// waitsChanged has all jobs read again: their waits are not in the state.
+func (h *hub) waitsChanged() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, t := range h.topics {
+		wakeWaiter(t.changed)
+	}
+}
+
 func wakeWaiter(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -168,7 +179,7 @@ func (h *hub) watch(st *state.State, j *state.Job, interval time.Duration) (*wat
 // read takes a reading of a job. Call it inside a view, with mu held.
 func (h *hub) read(st *state.State, j *state.Job) jobReading {
 	h.readings++
-	return jobReading{number: h.readings, job: liveJob(st, j, h.images), terminal: j.Terminal()}
+	return jobReading{number: h.readings, job: liveJob(st, j, h.images, h.waits), terminal: j.Terminal()}
 }
 
 func (w *watcher) close() {

@@ -175,15 +175,23 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 // they are as private as the output of the job.
 func readLimitInfo(ctx context.Context, engine Engine, permits Permits, name string) *volleyv1.LimitInfo {
 	info, caller := permits.LimitInfo(ctx, name), request.RightsOf(ctx)
-	if refusal := info.GetLastRefusal(); refusal != nil && caller.Certified && !caller.IsOperator() {
-		mayRead := false
-		err := engine.View(ctx, func(st *state.State) {
-			j := st.Job(refusal.GetJob())
-			mayRead = j != nil && caller.AccessTo(st, j) != request.SeeJob
-		})
-		if err != nil || !mayRead {
+	refusal := info.GetLastRefusal()
+	if refusal == nil && len(info.GetPausedKeys()) == 0 || !caller.Certified || caller.IsOperator() {
+		return info
+	}
+	err := engine.View(ctx, func(st *state.State) {
+		isHidden := func(job uint64) bool { return st.Job(job) == nil || caller.AccessTo(st, st.Job(job)) == request.SeeJob }
+		if refusal != nil && isHidden(refusal.GetJob()) {
 			refusal.Reason = ""
 		}
+		for _, p := range info.GetPausedKeys() {
+			if isHidden(p.GetJob()) {
+				p.Key, p.Reason = "", ""
+			}
+		}
+	})
+	if err != nil {
+		return nil
 	}
 	return info
 }

@@ -298,11 +298,14 @@ func TestReasonOfARefusalIsAsPrivateAsItsJob(t *testing.T) {
 	if _, err := c.api.jobs.SubmitJob(auth.WithIdentity(c.Ctx, ann), &volleyv1.SubmitJobRequest{Spec: array("ask", 2)}); err != nil {
 		t.Fatal(err)
 	}
-	known := knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}}}
+	known := knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}, PausedKeys: []*volleyv1.Pause{{Job: 1, Key: "a", Reason: "b"}}}}
 	for _, who := range []pki.Identity{ann, {Role: pki.Operator, Name: "olga"}, {Role: pki.Submitter, Name: "bob"}} {
 		info := readLimitInfo(auth.WithIdentity(c.Ctx, who), c.api.jobs.explainer.engine, known, "hub")
 		if reason := info.GetLastRefusal().GetReason(); (reason == "") != (who.Name == "bob") {
 			t.Errorf("%s sees %q", who.Name, reason)
+		}
+		if p := info.GetPausedKeys()[0]; (p.GetKey()+p.GetReason() == "") != (who.Name == "bob") {
+			t.Errorf("%s sees %v", who.Name, p)
 		}
 	}
 }

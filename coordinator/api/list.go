@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -24,6 +25,7 @@ import (
 type jobLister struct {
 	engine Engine
 	images *dispatch.Images
+	waits  *taskwaits.Registry
 }
 
 // ListJobs implements JobService.
@@ -77,7 +79,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				}
 				// An earlier step may have found a job that has since changed, or was deleted.
 				if j := st.Job(c.id); j != nil && (byMeaning || matchesList(req, j, search.sortTime(j))) {
-					out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images)))
+					out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images, l.waits)))
 				}
 			}
 		}); err != nil {
@@ -95,7 +97,7 @@ func (l *jobLister) listNextToStart(ctx context.Context, who request.Caller, req
 	if err := l.engine.View(ctx, func(st *state.State) {
 		for _, id := range findNextToStart(st, who, req, size) {
 			j := st.Job(id)
-			out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images)))
+			out.Jobs = append(out.Jobs, presentJob(who.AccessTo(st, j), liveJob(st, j, l.images, l.waits)))
 		}
 	}); err != nil {
 		return nil, request.ToStatus(err)

@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
 	"github.com/volley-batch/volley/coordinator/internal/taskusage"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/objstore"
@@ -79,6 +81,8 @@ type Config struct {
 	Version string
 	// Histories has the metrics of running tasks. May be nil.
 	Histories *livehistory.Store
+	// Waits says for what tasks wait on their workers. May be nil.
+	Waits *taskwaits.Registry
 	// StoredLogs may be nil.
 	StoredLogs StoredLogs
 	// OpenStore opens the object store for outputs. If it is nil, they are kept in Blobs.
@@ -178,7 +182,8 @@ type jobService struct {
 func New(c Config) *Server {
 	var (
 		started   = time.Now()
-		hub       = newHub(c.Engine, c.Images)
+		waits     = cmp.Or(c.Waits, taskwaits.New())
+		hub       = newHub(c.Engine, c.Images, waits)
 		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
@@ -187,20 +192,21 @@ func New(c Config) *Server {
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
-		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
+		explains  = &explainer{engine: c.Engine, workers: c.Workers, waits: waits, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 	)
 	if c.LeadingSince == nil {
 		fetcher.leadingSince = func() time.Time { return started }
 	}
 	c.Images.OnChange(hub.imagesChanged)
+	waits.OnChange(hub.waitsChanged)
 	s := &Server{
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
-			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
-			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
+			jobLister:     &jobLister{engine: c.Engine, waits: waits, images: c.Images},
 			resultLister:  &resultLister{engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs},
 			explainer:     explains,
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
@@ -224,7 +230,7 @@ func New(c Config) *Server {
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs}
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
-		AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
+		AllWaitSince: waits.AllWaitSince, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
 	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
+	"github.com/volley-batch/volley/coordinator/internal/reconcile"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -69,6 +71,9 @@ type Dispatcher struct {
 	images    *Images
 	histories *livehistory.Store
 	permits   *permitService
+	waits     *taskwaits.Registry
+	pauses    pauseAnnouncer
+	pauseLoop *reconcile.Queue[struct{}]
 	secrets   *secret.Keeper // nil: secrets of jobs cannot be decrypted
 	malformed malformedReports
 }
@@ -76,10 +81,34 @@ type Dispatcher struct {
 // New returns a dispatcher. The engine needs its Release, so the engine is set
 // later, with Bind; until then Connect waits.
 func New(log *slog.Logger) *Dispatcher {
-	return &Dispatcher{
+	d := &Dispatcher{
 		log: log, bound: make(chan struct{}), histories: livehistory.NewStore(),
 		pending: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
 		multiNodeJobs: newMultiNodeJobs(), images: newImages(), permits: newPermitService(log), malformed: malformedReports{log: log},
+	}
+	d.waits, d.pauses.d, d.pauseLoop = taskwaits.New(), d, reconcile.New(1, d.pauses.reconcile)
+	d.permits.checkPauses = d.checkPauses
+	return d
+}
+
+// checkPauses has the pauseAnnouncer run soon. It does not block.
+func (d *Dispatcher) checkPauses() { d.pauseLoop.Wake(struct{}{}) }
+
+// Waits returns for what the tasks of the connected workers wait.
+func (d *Dispatcher) Waits() *taskwaits.Registry { return d.waits }
+
+// noteWaits takes the waits and the disk shortage of a message, unless its session was replaced.
+func (d *Dispatcher) noteWaits(s *session, m *volleyv1.ConnectRequest) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.sessions[s.worker] != s {
+		return
+	}
+	if m.GetWaits() != nil {
+		d.waits.SetTasks(s.worker, m.GetWaits().GetTasks())
+	}
+	if m.GetDisk() != nil {
+		d.waits.SetDisk(s.worker, m.GetDisk())
 	}
 }
 
@@ -129,6 +158,7 @@ const finalUsageTimeout = time.Second
 func (d *Dispatcher) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), finalUsageTimeout)
 	defer cancel()
+	d.pauseLoop.Close()
 	d.permits.journalFinalUsage(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -141,11 +171,16 @@ func (d *Dispatcher) Close() {
 // not block.
 func (d *Dispatcher) Reset() {
 	err := d.unavailable(engine.ErrNotLeader)
+	d.pauseLoop.Reset()
 	d.permits.reset()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closeSessions(err)
 	// Worker numbers that were never committed may be assigned to other workers.
+	for worker := range d.sessions {
+		d.waits.ForgetWorker(worker)
+	}
+	d.pauses.announced = nil
 	clear(d.lastSeen)
 	clear(d.sessions)
 	clear(d.pending)
@@ -214,6 +249,9 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.revoke(e)
 		case state.LimitEffect:
 			d.permits.updateLimit(e)
+			d.checkPauses()
+		case state.PostponedEffect:
+			d.checkPauses()
 		case state.SharingEffect:
 			d.permits.updateSharing(st)
 		case state.ForgetEffect:
@@ -245,6 +283,7 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 	if old := d.sessions[e.Worker]; old != nil {
 		old.close(errReplaced)
 		delete(d.sessions, e.Worker)
+		d.waits.ForgetWorker(e.Worker)
 	}
 	if s == nil {
 		return // its stream broke before the Hello was durable
@@ -252,10 +291,16 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 	s.worker, s.number, s.permits.number = e.Worker, e.Session, e.Session
 	s.lastJobBefore = st.LastJob()
 	d.sessions[e.Worker] = s
+	if !st.JobIndex().WithPostponed().Empty() { // an earlier leader may have left postponed tasks
+		d.checkPauses()
+	}
 	s.queue(func(m *volleyv1.ConnectResponse) {
 		m.Welcome = &volleyv1.Welcome{ClusterId: st.ClusterID(), LeaseTtlMs: d.engine.WorkerLease().Milliseconds(), EarliestLossMs: d.engine.EarliestLoss().Milliseconds()}
 		m.ReportEveryMs = pace
 		m.Gossip = d.gossip
+		if len(d.pauses.announced) > 0 {
+			m.Pauses = d.pauses.message()
+		}
 		m.Revoked = d.revocations(st)
 		for _, h := range s.hello.GetHeld() {
 			// The worker may have restarted, and it does not store secrets.
@@ -347,6 +392,7 @@ func (d *Dispatcher) detach(s *session) {
 	current := d.sessions[s.worker] == s
 	if current {
 		delete(d.sessions, s.worker)
+		d.waits.ForgetWorker(s.worker)
 		d.lastSeen[s.worker] = s.lastHeard()
 	}
 	closed := d.closed

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,6 +33,8 @@ import (
 type permitService struct {
 	log   *slog.Logger
 	clock string // identifies the machine and boot that clock.Now refers to
+	// checkPauses is called when a pause may have begun or ended. It does not block.
+	checkPauses func()
 
 	mu        sync.Mutex
 	engine    Engine
@@ -39,12 +42,13 @@ type permitService struct {
 	epoch     uint64
 	// changes counts the events that would make an authority stale while it is
 	// being created.
-	changes uint64
-	last    clock.Moment
-	timer   *time.Timer
-	timerAt clock.Moment
-	peers   map[permit.Source]*permitPeer
-	users   jobUsers
+	changes         uint64
+	last            clock.Moment
+	timer           *time.Timer
+	timerAt         clock.Moment
+	checkedPausesAt clock.Moment
+	peers           map[permit.Source]*permitPeer
+	users           jobUsers
 	// end is closed when this coordinator loses leadership.
 	end chan struct{}
 }
@@ -60,7 +64,7 @@ type permitPeer struct {
 }
 
 func newPermitService(log *slog.Logger) *permitService {
-	return &permitService{log: log, clock: bootID(), peers: map[permit.Source]*permitPeer{}, users: jobUsers{}, end: make(chan struct{})}
+	return &permitService{log: log, clock: bootID(), checkPauses: func() {}, peers: map[permit.Source]*permitPeer{}, users: jobUsers{}, end: make(chan struct{})}
 }
 
 // leadershipEnded returns a channel that is closed when the current leadership ends.
@@ -138,6 +142,9 @@ func (p *permitService) request(ctx context.Context, src permit.Source, peer *pe
 	}
 	p.authority.Request(p.now(), time.Now().UnixMilli(), src, m)
 	p.grantPermits()
+	if slices.ContainsFunc(m.GetSignals(), func(s *volleyv1.LimitSignal) bool { return s.GetHoldMs() >= minAnnouncedPause.Milliseconds() }) {
+		p.checkPauses()
+	}
 	if peer.sent != 0 {
 		p.answer(peer, p.now(), &volleyv1.PermitResponse{})
 	}
@@ -170,8 +177,9 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 		}
 		var stored []permit.Stored
 		var sharing permit.Sharing
+		var awaited []*volleyv1.Pause
 		err := engine.View(ctx, func(st *state.State) {
-			stored, sharing = stored[:0], sharingOf(st)
+			stored, sharing, awaited = stored[:0], sharingOf(st), awaitedPauses(st)
 			for _, l := range st.Limits().All() {
 				stored = append(stored, permit.Stored{Limit: l.Limit, Ledger: l.Ledger, Tally: l.Tally})
 			}
@@ -184,6 +192,9 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 			p.authority, p.epoch = permit.New(p.clock, p.now(), stored), rand.Uint64()|1
 			p.authority.Requester = p.requester
 			p.authority.SetSharing(sharing)
+			for _, pause := range awaited {
+				p.authority.RestorePause(p.now(), time.Now().UnixMilli(), pause)
+			}
 		}
 		p.mu.Unlock()
 	}
@@ -253,6 +264,10 @@ func (p *permitService) grantPermits() {
 	}
 	if r := p.authority.Reserve(now); r != nil {
 		go p.reserve(p.authority, r)
+	}
+	if now.Sub(p.checkedPausesAt) >= pauseCheckEvery { // a budget is used up without a signal
+		p.checkedPausesAt = now
+		p.checkPauses()
 	}
 	p.wakeAt(now, again)
 }
@@ -377,6 +392,18 @@ func (p *permitService) limitInfo(ctx context.Context, name string) *volleyv1.Li
 	return m
 }
 
+func (p *permitService) listPauses(ctx context.Context) ([]*volleyv1.Pause, error) {
+	if err := p.ensureAuthority(ctx); err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.authority == nil {
+		return nil, engine.ErrNotLeader
+	}
+	return p.authority.Pauses(p.now(), time.Now().UnixMilli()), nil
+}
+
 func (p *permitService) resumeLimit(ctx context.Context, name string) error {
 	if err := p.ensureAuthority(ctx); err != nil {
 		return err
@@ -385,6 +412,7 @@ func (p *permitService) resumeLimit(ctx context.Context, name string) error {
 	defer p.mu.Unlock()
 	if p.authority != nil {
 		p.authority.Resume(name)
+		p.checkPauses()
 		p.grantPermits()
 	}
 	return nil

@@ -284,9 +284,9 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 			return s.d.unavailable(err)
 		}
 	}
-	if u := m.GetLeaseUses(); len(u) > 0 {
+	if u := m.GetLeaseUses(); len(u)+len(m.GetCpuLoans()) > 0 {
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
-			NodeId: node, Epoch: epoch, Session: s.number, Leases: u,
+			NodeId: node, Epoch: epoch, Session: s.number, Leases: u, CpuLoans: m.GetCpuLoans(),
 		}}}, nil) // if rejected, a newer session repeats it
 		if err != nil {
 			return s.d.unavailable(err)
@@ -308,6 +308,9 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 			s.disk = nil
 		}
 		s.mu.Unlock()
+	}
+	if m.GetWaits() != nil || m.GetDisk() != nil {
+		s.d.noteWaits(s, m)
 	}
 	if m.GetImages() != nil {
 		s.d.images.report(s, m.GetImages())

@@ -59,6 +59,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetWorkerReport(); state.HasHistories(r) && mayWrite(j, state.FormatHistories) != nil {
 		state.DropHistories(r)
 	}
+	if u := e.GetLeaseUses(); len(u.GetCpuLoans()) > 0 && mayWrite(j, state.FormatWaits) != nil {
+		u.CpuLoans = nil // waiting tasks keep their CPUs
+	}
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}

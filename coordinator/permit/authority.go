@@ -114,6 +114,28 @@ func (a *Authority) Resume(name string) {
 	}
 }
 
+// maxPausedKeys bounds LimitInfo.paused_keys.
+const maxPausedKeys = 1000
+
+// Pauses returns the current pauses: first those of whole limits, then those of keys. unix is the wall-clock time in milliseconds.
+func (a *Authority) Pauses(now clock.Moment, unix int64) []*volleyv1.Pause {
+	var whole, ofKeys []*volleyv1.Pause
+	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
+		if p := a.limits[name].wholePause(now, unix); p != nil {
+			whole = append(whole, p)
+		}
+		ofKeys = append(ofKeys, a.limits[name].pausedKeys(now, unix)...)
+	}
+	return append(whole, ofKeys...)
+}
+
+// RestorePause continues the pause of a key that an earlier leader knew. Ledgers do not have those.
+func (a *Authority) RestorePause(now clock.Moment, unix int64, p *volleyv1.Pause) {
+	if l := a.limits[p.GetLimit()]; l != nil && p.GetKey() != "" && l.checkKey(p.GetKey()) == nil {
+		l.forKey(p.GetKey()).applySignal(now, &volleyv1.LimitSignal{HoldMs: p.GetUntil() - unix, Reason: p.GetReason(), Job: p.GetJob()})
+	}
+}
+
 // recheckRequests checks all requests that wait for a limit again, after its settings changed:
 // permits may cost something else, or more than the limit ever allows.
 func (a *Authority) recheckRequests(l *limit) {
@@ -619,20 +641,16 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 		HoldMs: max(0, l.pausedUntil.Sub(now).Milliseconds()), Today: l.tally.list(false), WouldWait: totals.GetWouldWait(), PaceMilli: uint32(l.pace), Keys: uint32(len(l.keys)),
 	}
 	m.SpacingUs = l.delay.Microseconds()
-	next := max(now, l.grantsFrom, l.pausedUntil, l.spacedUntil)
+	m.PausedKeys = l.pausedKeys(now, unix)
+	m.PausedKeys = m.PausedKeys[:min(len(m.PausedKeys), maxPausedKeys)]
 	for _, r := range l.rates {
 		if r.budget != nil {
 			m.Used = append(m.Used, r.budget.spent)
 		} else {
 			m.Used = append(m.Used, r.used.usedInWindow(now, int64(r.length)))
 		}
-		cost := uint64(0)
-		if r.dimension == requests {
-			cost = 1
-		}
-		next = max(next, r.earliest(next, cost))
 	}
-	m.NextMs = next.Sub(now).Milliseconds()
+	m.NextMs = l.nextPermitAt(now).Sub(now).Milliseconds()
 
 	all := map[client]*Client{}
 	of := func(k client) *Client {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,6 +43,9 @@ type limit struct {
 	grantsFrom clock.Moment
 	// pausedUntil is the end of the pause that the remote service has asked for.
 	pausedUntil clock.Moment
+	// pauseReason and pauseJob are those of the refusal that has set pausedUntil.
+	pauseReason string
+	pauseJob    uint64
 	// backoff is the length of the last pause after a refusal that named no time.
 	backoff time.Duration
 
@@ -336,6 +340,7 @@ func (l *limit) applySignal(now clock.Moment, s *volleyv1.LimitSignal) {
 	}
 	if t := now.Add(hold); hold > 0 && t > l.pausedUntil {
 		l.pause(t)
+		l.pauseReason, l.pauseJob = text.Clip(s.GetReason(), maxPauseReason), s.GetJob()
 	}
 	l.adaptToLatency(s)
 	if len(s.GetMore())+len(s.GetLess()) > 0 {
@@ -359,6 +364,57 @@ func (l *limit) pause(t clock.Moment) {
 	for _, r := range l.rates {
 		r.pause(t)
 	}
+}
+
+const (
+	// maxPauseReason is in bytes.
+	maxPauseReason = 300
+	// longRefill is the wait for a used-up rate from which it counts as a pause.
+	longRefill = time.Minute
+)
+
+// nextPermitAt returns when the cheapest permit can be granted.
+func (l *limit) nextPermitAt(now clock.Moment) clock.Moment {
+	next := max(now, l.grantsFrom, l.pausedUntil, l.spacedUntil)
+	for _, r := range l.rates {
+		cost := uint64(0)
+		if r.dimension == requests {
+			cost = 1
+		}
+		next = max(next, r.earliest(next, cost))
+	}
+	return next
+}
+
+// wholePause returns the pause of the limit as a whole, or nil. unix is the wall-clock time in milliseconds.
+func (l *limit) wholePause(now clock.Moment, unix int64) *volleyv1.Pause {
+	switch {
+	case l.spec.GetPaused():
+		return &volleyv1.Pause{Limit: l.spec.GetName()}
+	case l.pausedUntil > now:
+		return l.askedPause(now, unix, "")
+	case l.waitingRequests > 0 && !l.spec.GetShadow() && !l.spec.GetKeyed() && l.nextPermitAt(now).Sub(now) >= longRefill:
+		return &volleyv1.Pause{Limit: l.spec.GetName(), Until: unix + l.nextPermitAt(now).Sub(now).Milliseconds()}
+	}
+	return nil
+}
+
+// pausedKeys returns the pauses of single keys, the longest first.
+func (l *limit) pausedKeys(now clock.Moment, unix int64) (list []*volleyv1.Pause) {
+	for key, k := range l.keys {
+		if k.pausedUntil > now {
+			list = append(list, k.askedPause(now, unix, key))
+		}
+	}
+	slices.SortFunc(list, func(a, b *volleyv1.Pause) int {
+		return cmp.Or(cmp.Compare(b.GetUntil(), a.GetUntil()), strings.Compare(a.GetKey(), b.GetKey()))
+	})
+	return list
+}
+
+// askedPause describes pausedUntil.
+func (l *limit) askedPause(now clock.Moment, unix int64, key string) *volleyv1.Pause {
+	return &volleyv1.Pause{Limit: l.spec.GetName(), Key: key, Until: unix + l.pausedUntil.Sub(now).Milliseconds(), Reason: l.pauseReason, Job: l.pauseJob}
 }
 
 // resume ends a pause and the slow-down after refusals. An adaptive limit keeps

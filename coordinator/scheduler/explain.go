@@ -70,6 +70,10 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		explainFailure(s, j, task, what, r)
 		explainFailedDependency(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_PENDING:
+		if j.CountPostponed(task) > 0 {
+			r.Tier, r.Reason = volleyv1.WaitTier_WAIT_TIER_LIMIT, what+" is postponed"
+			break
+		}
 		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
@@ -151,10 +155,10 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	if c.Starting > 0 {
 		r.Reason += fmt.Sprintf(", %d %s assigned to a node", c.Starting, verb(c.Starting, "is", "are"))
 	}
-	if c.Pending > 0 {
-		r.Reason += fmt.Sprintf(", %d %s for other tasks", c.Pending, verb(c.Pending, "waits", "wait"))
+	if n := c.Pending - j.CountPostponed(nil); n > 0 {
+		r.Reason += fmt.Sprintf(", %d %s for other tasks", n, verb(n, "waits", "wait"))
 	}
-	if c.Runnable == 0 || h.Requests != nil && h.Requests.Long { // more room would not help
+	if c.Runnable == 0 || h.TasksWait && j.WaitsForPermits() || h.Requests != nil && h.Requests.Long { // more room would not help
 		return
 	}
 	var rest volleyv1.ExplainJobResponse
@@ -392,6 +396,8 @@ type Hints struct {
 	// Requests is the limit for which running tasks wait after asking for permits themselves. Nil:
 	// none.
 	Requests *LimitWait
+	// TasksWait: the caller adds for what tasks of the job wait on their workers.
+	TasksWait bool
 	// Now is the time in Unix milliseconds, where it is known to be later than that of
 	// the last entry.
 	Now int64

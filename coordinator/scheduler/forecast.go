@@ -86,7 +86,7 @@ const maxStarts = 64
 func (f *forecast) appendSlotReleases(list []slotRelease, l *state.Lease) []slotRelease {
 	j, now := f.s.Job(l.Job), f.s.Now()
 	takes := f.estimate(j)
-	if takes == 0 || takes > forever/4 || l.WaitingForPermits() > 0 { // its pace depends on permits
+	if takes == 0 || takes > forever/4 || l.WaitingForPermits()+l.Lending() > 0 { // its pace depends on permits
 		return append(list, slotRelease{forever, l, l.Charged()})
 	}
 	if multi := j.MultiNode(); multi != nil {

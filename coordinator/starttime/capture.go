@@ -30,6 +30,15 @@ const (
 // nil if the job does not wait for room, has several nodes or falls under a compute reservation, or if the
 // cluster is beyond the bounds of a Model.
 func Capture(s *state.State, j *state.Job, now int64) *Model {
+	return CaptureWithWaits(s, j, now, func(*state.Lease) (uint64, int64) { return 0, 0 })
+}
+
+// WaitsOf returns how many tasks of a lease wait for a store, a disk or a pause, and until when, in Unix
+// milliseconds; 0: not known.
+type WaitsOf func(*state.Lease) (tasks uint64, until int64)
+
+// CaptureWithWaits is Capture for a caller who knows which tasks do not get on.
+func CaptureWithWaits(s *state.State, j *state.Job, now int64, waitsOf WaitsOf) *Model {
 	if j.Ready() == 0 || j.Spec.GetMultiNode() != nil || j.WaitsForPermits() || roomUnderLimits(s, j) == 0 {
 		return nil
 	}
@@ -37,7 +46,7 @@ func Capture(s *state.State, j *state.Job, now int64) *Model {
 		return nil
 	}
 	c := &capturer{
-		s: s, target: j, kind: j.Shape.UseKind(), now: max(now, s.Now()),
+		s: s, target: j, waitsOf: waitsOf, kind: j.Shape.UseKind(), now: max(now, s.Now()),
 		m:        &Model{seed: j.ID, halfLife: float64(s.ShareSettings().HalfLife()) / 1e3},
 		accounts: map[*state.Account]int{}, batches: map[uint64]int{}, demands: map[state.ClassKey]*demand{},
 	}
@@ -69,6 +78,7 @@ type capturer struct {
 	kind    state.UseKind
 	now     int64
 	history *history
+	waitsOf WaitsOf
 
 	// workers are the nodes of the model. Each stands for scale nodes, and so does each task.
 	workers []*state.Worker
@@ -150,12 +160,22 @@ func (c *capturer) addRunning() {
 				t.amount = float64(state.TaskAmount(l.Need(), w)) * c.scale
 			}
 			if len(l.Numbers) == 0 { // ranks run side by side
-				t.backlog = float64(l.Remaining()-l.Charged()) / float64(max(l.Charged(), 1))
+				t.backlog = float64(l.Remaining()-l.Charged()-l.Lending()) / float64(max(l.Charged(), 1))
 			}
 			starts := c.s.Starts(l, int(l.Charged()))
+			waiting, delay := c.delayOf(l)
+			for range l.Lending() {
+				lender := runningTask{batch: t.batch, node: node, need: resources{memory: t.need.memory}, delay: delay}
+				m.running = append(m.running, lender)
+				m.free[node].add(lender.need, -1)
+			}
 			for i := range int(l.Charged()) {
 				if t.age = 0; i < len(starts) {
 					t.age = float64(max(c.now-starts[i], 0)) / 1e3
+				}
+				t.delay = 0
+				if uint64(i)+l.Lending() < waiting {
+					t.age, t.delay = 0, delay // its age says nothing about its work
 				}
 				m.running = append(m.running, t)
 				m.free[node].add(t.need, -1)
@@ -166,6 +186,15 @@ func (c *capturer) addRunning() {
 	for b, n := range counts {
 		m.batches[b].durations.oldest = ages[b] / n
 	}
+}
+
+// delayOf returns how many tasks of a lease wait, and for how many seconds. A wait without a known end outlasts every run.
+func (c *capturer) delayOf(l *state.Lease) (tasks uint64, seconds float64) {
+	tasks, until := c.waitsOf(l)
+	if until == 0 {
+		return tasks, horizon
+	}
+	return tasks, float64(max(until-c.now, 0)) / 1e3
 }
 
 // accountOf returns the position of an account, and adds it if it is new.

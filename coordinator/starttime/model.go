@@ -75,6 +75,8 @@ type runningTask struct {
 	amount      float64
 	// age is in seconds. backlog is how many tasks follow it in the slot.
 	age, backlog float64
+	// delay is for how many seconds it waits before it goes on.
+	delay float64
 }
 
 // Range is when a task starts, counted from the time of the Model.

@@ -154,7 +154,7 @@ func (r *run) reset() {
 	for _, t := range m.running {
 		w := &r.work[t.batch]
 		g := r.guessOf(w)
-		r.slots = append(r.slots, slot{g.remaining(t.age, r.rng) + t.backlog*g.mean(), w, t.node, t.need, t.amount})
+		r.slots = append(r.slots, slot{t.delay + g.remaining(t.age, r.rng) + t.backlog*g.mean(), w, t.node, t.need, t.amount})
 	}
 	heap.Init(&r.slots)
 	r.offerAll()

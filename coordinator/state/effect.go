@@ -73,6 +73,11 @@ type LimitEffect struct {
 	Limit *volleyv1.Limit
 }
 
+// PostponedEffect says that tasks were postponed.
+type PostponedEffect struct{}
+
+func (PostponedEffect) effect() {}
+
 // SharingEffect says that weights, or the settings of a queue, have changed.
 type SharingEffect struct{}
 

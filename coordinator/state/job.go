@@ -360,7 +360,7 @@ func (j *Job) FirstLease() uint64 {
 
 // MayExtend reports whether a grant may add first attempts to the lease.
 func (j *Job) MayExtend(l *Lease) bool {
-	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil && !l.sharesSlot()
+	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil && !l.sharesSlot() && !l.loan.hasLent
 }
 
 // WaitsForPermits reports whether granted tasks of the job wait for permits. Granting more would
@@ -379,6 +379,26 @@ func (j *Job) setParallel(l *Lease, n uint64) {
 func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
 	j.leasesWaitingForPermits += b2i(n > 0) - b2i(l.waitingForPermits > 0)
 	l.waitingForPermits = n
+}
+
+// setLoan replaces what the waiting tasks of a lease lend. Call leaseTable.changed after it.
+func (j *Job) setLoan(l *Lease, tasks uint32, holdsJobBack bool) {
+	j.leasesWaitingForPermits += b2i(holdsJobBack) - b2i(l.loan.holdsJobBack)
+	l.loan.tasks, l.loan.holdsJobBack, l.loan.hasLent = tasks, holdsJobBack, l.loan.hasLent || tasks > 0
+}
+
+// Postponed lists the tasks that wait for the end of a pause without a node.
+func (j *Job) Postponed() []Postponed { return j.postponed }
+
+// CountPostponed counts the tasks of Postponed, or only the given one.
+func (j *Job) CountPostponed(task *uint64) (n uint64) {
+	if task != nil {
+		return uint64(b2i(j.postponed.contains(*task)))
+	}
+	for _, p := range j.postponed {
+		n += p.Tasks.Len()
+	}
+	return n
 }
 
 // Depends lists the dependencies with their ids resolved.
@@ -1214,6 +1234,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
 	}
 	m.Packing, m.Records, m.OtherReasons = j.packing.snapshot(), j.records.snapshot(), j.otherReasons.snapshot()
+	m.Postponed = j.postponed.snapshot()
 	m.Companions, m.CompanionError = j.companions, j.companionError
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
@@ -1256,7 +1277,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		*set.to = p
 	}
 	j.points = newSweepPoints(j.Spec)
-	if err := errors.Join(j.points.restore(m.GetReusedPoints()), j.readPacking(m.GetPacking()), j.readCancelReasons(m.GetOtherReasons())); err != nil {
+	if err := errors.Join(j.points.restore(m.GetReusedPoints()), j.postponed.restore(m.GetPostponed()), j.readPacking(m.GetPacking()), j.readCancelReasons(m.GetOtherReasons())); err != nil {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
 	}
 	j.records = newMapRecords(j.Spec)

@@ -23,6 +23,7 @@ type JobIndex struct {
 	queues  map[string]*QueueCounts
 
 	withRecords, holdingResults, dependingOnTasks, usingLimits, flows sharding.Set
+	withPostponed                                                     sharding.Set
 	// companions have not ended; waitingCompanions are those of them without a lease.
 	companions, waitingCompanions sharding.Set
 	// reusedRuns counts, by job, the origins of other jobs that name it.
@@ -94,6 +95,9 @@ func (x *JobIndex) DependingOnTasks() *sharding.Set { return &x.dependingOnTasks
 // UsingLimits returns the jobs that have not ended and may use a limit, for tasks or for requests.
 func (x *JobIndex) UsingLimits() *sharding.Set { return &x.usingLimits }
 
+// WithPostponed returns the jobs that have postponed tasks.
+func (x *JobIndex) WithPostponed() *sharding.Set { return &x.withPostponed }
+
 // Companions returns the companions that have not ended, and those of them that wait for a worker.
 func (x *JobIndex) Companions() (live, waiting *sharding.Set) {
 	return &x.companions, &x.waitingCompanions
@@ -163,6 +167,9 @@ func countReferences(counts map[uint64]int, jobs []uint64, n int) {
 
 // beginChange takes a job out of the counts; endChange puts it in again.
 func (x *JobIndex) beginChange(j *Job) {
+	if len(j.postponed) > 0 {
+		x.withPostponed.Remove(j.ID)
+	}
 	if j.IsCompanion() {
 		x.companions.Remove(j.ID)
 		x.waitingCompanions.Remove(j.ID)
@@ -201,6 +208,9 @@ func (x *JobIndex) endChange(j *Job, before volleyv1.JobState) {
 		}
 		return
 	}
+	if len(j.postponed) > 0 {
+		x.withPostponed.Add(j.ID)
+	}
 	if mayUseLimits(j.Spec) {
 		x.usingLimits.Add(j.ID)
 	}
@@ -232,7 +242,7 @@ func (x *JobIndex) check(jobs map[uint64]*Job) error {
 	}
 	sameSets := x.all.Len() == uint64(len(jobs)) && maps.EqualFunc(x.byUser, want.byUser, (*sharding.Set).Equal) &&
 		x.withRecords.Equal(&want.withRecords) && x.holdingResults.Equal(&want.holdingResults) && x.dependingOnTasks.Equal(&want.dependingOnTasks) &&
-		x.usingLimits.Equal(&want.usingLimits) && x.companions.Equal(&want.companions) && x.waitingCompanions.Equal(&want.waitingCompanions)
+		x.usingLimits.Equal(&want.usingLimits) && x.withPostponed.Equal(&want.withPostponed) && x.companions.Equal(&want.companions) && x.waitingCompanions.Equal(&want.waitingCompanions)
 	for s := range x.byState {
 		sameSets = sameSets && x.byState[s].Equal(&want.byState[s])
 	}

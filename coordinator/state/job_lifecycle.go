@@ -196,6 +196,24 @@ func (lc *jobLifecycle) addRecords(op *journalv1.AddRecords) (Result, error) {
 	return Result{Count: added.Count}, nil
 }
 
+// resumePostponed makes the tasks ready whose pauses have ended.
+func (lc *jobLifecycle) resumePostponed(op *journalv1.ResumePostponed) (Result, error) {
+	if j := lc.jobs.byID[op.GetJob()]; j == nil || len(j.postponed) == 0 {
+		return Result{}, nil // cancelled meanwhile
+	}
+	j, tasks := lc.jobs.writable(op.GetJob()), new(sharding.Set)
+	for _, p := range j.postponed {
+		if slices.ContainsFunc(op.GetPauses(), p.awaits) {
+			tasks.Union(p.Tasks)
+		}
+	}
+	j.postponed.remove(tasks)
+	lc.step.events.tasksBecomeReady(j, tasks)
+	j.ready.Union(tasks)
+	lc.jobChanged(j)
+	return Result{Count: tasks.Len()}, nil
+}
+
 // completeDeferred gives a deferred job its finished spec, and with it its tasks.
 func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
 	j := lc.jobs.byID[op.GetCompletesJob()]
@@ -380,6 +398,7 @@ func (lc *jobLifecycle) cancelTasks(j *Job, set *sharding.Set) {
 		return
 	}
 	j.ready.Subtract(set)
+	j.postponed.remove(set)
 	j.killing.Subtract(set)
 	j.stopping.Subtract(set)
 	j.cancelled.Union(set)
@@ -752,6 +771,9 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 		return
 	}
 	free := lc.leases.unstarted(j)
+	for _, p := range j.postponed {
+		free.Subtract(p.Tasks)
+	}
 	if !j.hasTaskDeps() {
 		lc.step.events.tasksBecomeReady(j, free)
 		j.ready.Union(free)
@@ -854,7 +876,7 @@ func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	switch ok, failed := lc.jobs.taskDependencyState(j, i); {
 	case failed:
 		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
-	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0:
+	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0 && !j.postponed.contains(i):
 		lc.step.events.taskBecomesReady(j, i)
 		j.ready.Add(i)
 	}
@@ -892,6 +914,7 @@ func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	}
 	lc.step.events.waitingTasksFail(j, hit, reasonDependency)
 	j.ready.Subtract(hit)
+	j.postponed.remove(hit)
 	j.depFailed.Union(hit)
 	j.failed += hit.Len()
 	lc.notifyFailed(j, hit)
@@ -1022,7 +1045,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 		leased += l.remaining.Len()
 		running += l.running.Len()
 		slots += l.slots
-		sparing += b2i(l.waitingForPermits > 0)
+		sparing += b2i(l.waitingForPermits > 0) + b2i(l.loan.holdsJobBack)
 		if err := disjoint(fmt.Sprintf("lease %d", id), l.remaining); err != nil {
 			return err
 		}
@@ -1036,6 +1059,11 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 		set  *sharding.Set
 	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}, {"delegated", j.delegatedTasks()}} {
 		if err := disjoint(n.name, n.set); err != nil {
+			return err
+		}
+	}
+	for _, p := range j.postponed {
+		if err := disjoint("postponed", p.Tasks); err != nil {
 			return err
 		}
 	}

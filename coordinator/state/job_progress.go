@@ -19,6 +19,7 @@ type jobProgress struct {
 
 	cancelled *sharding.Set
 	depFailed *sharding.Set
+	postponed postponedList
 	// killing has tasks that were cancelled by index while leased. Those of them in
 	// stopping are stopped even if they run already (terminate).
 	killing, stopping *sharding.Set
@@ -44,7 +45,8 @@ type jobProgress struct {
 	leased, running, succeeded, failed, skipped uint64
 	// slots is the sum of min(parallel, remaining) over the leases.
 	slots uint64
-	// leasesWaitingForPermits counts leases with slots that are unused for want of permits.
+	// leasesWaitingForPermits counts leases with slots that are unused for want of permits, plus those
+	// that hold the job back, see cpuLoan.
 	leasesWaitingForPermits int
 
 	taskRecords
@@ -71,7 +73,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 func (p *jobProgress) isBlank() bool {
 	return p.points == nil && p.flow == nil && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
-		p.otherReasons == nil && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
+		p.otherReasons == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0
 }
 
@@ -84,6 +86,7 @@ func (p *jobProgress) clone() *jobProgress {
 	}
 	n.leases, n.otherReasons = p.leases.clone(), p.otherReasons.clone()
 	n.points, n.flow = p.points.clone(), p.flow.clone()
+	n.postponed = p.postponed.clone()
 	n.reasons = slices.Clone(p.reasons)
 	// reasonIdx is not part of a snapshot and may be shared.
 	n.chunks = maps.Clone(p.chunks)

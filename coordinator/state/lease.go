@@ -27,6 +27,7 @@ type Lease struct {
 	// waitingForPermits is how many of Parallel are unused because tasks wait for permits. charged
 	// is the number of tasks for which the worker keeps room, see chargedSlots.
 	waitingForPermits, charged uint64
+	loan                       cpuLoan
 	// Numbers are the node numbers of a multi-node job that the worker has, ascending.
 	// Such a lease is charged as one task that needs what all its ranks need.
 	Numbers []uint32
@@ -48,6 +49,16 @@ type Lease struct {
 	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
 	account              *Account
 	held, countedRunning uint64
+}
+
+// cpuLoan is the tasks of a lease that wait and leave their CPUs to others. They are not among its charged slots.
+// They keep their memory, and count under the job's concurrency and quotas.
+type cpuLoan struct {
+	// tasks and holdsJobBack are as in volleyv1.CpuLoan. counted is how many of them the worker's usage has.
+	tasks, counted uint32
+	holdsJobBack   bool
+	// hasLent: the lease gets no more tasks. So a node that is overfull after a loan stays so only until they end.
+	hasLent bool
 }
 
 // haltOf is why task i of the lease was stopped; nil: it was not.
@@ -161,14 +172,20 @@ func (l *Lease) mayLendSlots() bool {
 	return len(l.Numbers) == 0 && l.need.GPU == 0 && !l.need.Exclusive
 }
 
-// chargedSlots is the number of tasks for which the worker keeps room. It is at least one: a task
-// must start as soon as it has a permit, or the permit expires unused.
+// chargedSlots is the number of tasks for which the worker keeps room. Without a loan it is at least one:
+// a task must start as soon as it has a permit, or the permit expires unused.
 func (l *Lease) chargedSlots() uint64 {
 	if l.waitingForPermits == 0 {
-		return l.runnable()
+		return l.runnable() - l.Lending()
 	}
-	return min(l.runnable(), max(l.Parallel-l.waitingForPermits, 1))
+	return min(l.runnable()-l.Lending(), max(l.Parallel-l.waitingForPermits, 1))
 }
+
+// Lending is how many of its tasks leave their CPUs to others while they wait.
+func (l *Lease) Lending() uint64 { return min(uint64(l.loan.tasks), l.runnable()) }
+
+// IsRunning reports whether task i was reported as started and has no result yet.
+func (l *Lease) IsRunning(i uint64) bool { return l.running.Contains(i) }
 
 // hasBacklog reports whether the lease holds tasks that wait for others of it, so that
 // another worker could run them now. Ranks of a multi-node job cannot move.

@@ -57,11 +57,13 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 		w.addUsage(l, int64(taken)-int64(l.charged))
 		l.slots, l.charged = slots, taken
 	}
+	countLoan(l, w)
 	t.accounts.chargeLease(j, l, w)
 	t.workers.dirty.add(w.Num)
 	t.updateBacklog(l)
 	if l.remaining.Empty() {
 		j.setWaitingForPermits(l, 0)
+		j.setLoan(l, 0, false)
 		delete(t.byID, l.ID)
 		j.leases.remove(l.ID)
 		w.leases = removeSorted(w.leases, l.ID)
@@ -69,6 +71,12 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 		t.passSlotOn(l)
 	}
 	t.workers.updateOrder(w)
+}
+
+// countLoan brings the worker's usage up to date with the loan of a lease.
+func countLoan(l *Lease, w *Worker) {
+	w.addLendingUsage(l, int64(l.Lending())-int64(l.loan.counted))
+	l.loan.counted = uint32(l.Lending())
 }
 
 // passSlotOn gives the slot of a lease that has ended to the next that is queued for it, as the worker has done.
@@ -259,6 +267,9 @@ func (t *leaseTable) snapshot() (list []*journalv1.SnapshotLease) {
 		if len(l.devices) > 0 {
 			m.Devices, m.ShareMilli, m.DeviceMemory = l.devices, l.need.Share, l.need.DeviceMemory
 		}
+		if l.loan.hasLent {
+			m.Lending, m.HoldsJobBack = new(l.loan.tasks), l.loan.holdsJobBack
+		}
 		m.Halt, m.Pool = l.halt.snapshot(), PoolField(t.jobs.byID[l.Job], l.pool)
 		list = append(list, m)
 	}
@@ -301,6 +312,9 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	j.leased += l.remaining.Len()
 	j.running += l.running.Len()
 	j.setWaitingForPermits(l, min(m.GetSpare(), l.Parallel))
+	l.loan.hasLent = m.Lending != nil
+	j.setLoan(l, m.GetLending(), m.GetHoldsJobBack())
+	countLoan(l, w)
 	l.slots, l.charged = l.runnable(), l.chargedSlots()
 	j.slots += l.slots
 	t.quotas.countSlots(j, l, int64(l.slots))
@@ -367,6 +381,7 @@ func (t *leaseTable) check() error {
 			return fmt.Errorf("lease %d: backlog is %v with remaining %d, slots %d, asked %d", id, in, l.remaining.Len(), l.slots, l.returnRequested.Len())
 		}
 		count[w.Num].addUsage(l, int64(l.charged))
+		count[w.Num].addLendingUsage(l, int64(l.Lending()))
 		count[w.Num].deviceTable.charge(l, 1)
 	}
 	for job, of := range t.backlog {

@@ -133,6 +133,7 @@ func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 	j := nl.jobs.writable(l.Job)
 	l.returnRequested.Reset()
 	j.setWaitingForPermits(l, 0) // the worker reports it again
+	j.setLoan(l, 0, false)
 	nl.step.faultinject.hello(h)
 
 	// Held by the worker, but not by the lease any more: a newer Hello overtook an

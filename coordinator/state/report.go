@@ -70,7 +70,7 @@ func readColumns(e *attemptEnd, lr *volleyv1.LeaseReport, n int) {
 	if e.outcome == volleyv1.Outcome_OUTCOME_REFUSED {
 		e.outcome, e.final = volleyv1.Outcome_OUTCOME_NOT_STARTED, true
 	}
-	if e.outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
+	if e.outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED || e.outcome == volleyv1.Outcome_OUTCOME_POSTPONED {
 		e.exit = noExit
 	}
 	if len(lr.PeakKib) > 0 {
@@ -119,7 +119,11 @@ func columnValue[T int64 | uint32 | uint64](column []T, n int) T {
 
 func checkColumns(lr *volleyv1.LeaseReport) error {
 	var total uint64
-	for _, set := range [][]uint64{lr.GetFinished(), lr.GetStarted(), lr.GetReturned(), lr.GetPreempted(), lr.GetSaved()} {
+	sets := [][]uint64{lr.GetFinished(), lr.GetStarted(), lr.GetReturned(), lr.GetPreempted(), lr.GetSaved()}
+	for _, p := range lr.GetPostponed() {
+		sets = append(sets, p.GetRuns())
+	}
+	for _, set := range sets {
 		if len(set)%2 != 0 {
 			return fmt.Errorf("a set of indexes has %d numbers, they come in pairs", len(set))
 		}

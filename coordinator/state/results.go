@@ -60,6 +60,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
 		applyRecordReports(j, l, lr, repeated, rr.step.now)
 		recordHistories(rr.jobs, j, l, lr)
+		postponed := heldPostponed(lr, l)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -77,6 +78,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 				}
 			}
 		}
+		postponeReady(j, postponed, rr.step)
 		rr.leases.changed(j, l)
 		rr.lifecycle.jobChanged(j)
 	}
@@ -172,6 +174,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	applyHalt(j, l, i, e)
 	rr.applyDeviceFailure(j, l, w, i, e)
 	applyRequeue(j, c, k, i, e)
+	applyPostponement(j, i, e)
 	rr.measurePacking(j, l, w, e)
 	status := endStatus(j, w, i, e)
 	r.reason = j.internReason(status, e.detail)

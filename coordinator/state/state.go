@@ -324,6 +324,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.limits.reserve(op.LimitReserve)
 	case *journalv1.Entry_LeaseUses:
 		return s.leaseUses(op.LeaseUses)
+	case *journalv1.Entry_ResumePostponed:
+		return s.lifecycle.resumePostponed(op.ResumePostponed)
 	case *journalv1.Entry_StoreOutputs:
 		return s.results.storeOutputs(op.StoreOutputs)
 	case *journalv1.Entry_AddRecords:
@@ -524,6 +526,19 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 	w := s.WorkerByNode(op.GetNodeId())
 	if w == nil || w.Epoch != op.GetEpoch() || w.Session != op.GetSession() {
 		return Result{}, fmt.Errorf("use of leases of %q, epoch %d: %w", op.GetNodeId(), op.GetEpoch(), ErrNotFound)
+	}
+	for _, loan := range op.GetCpuLoans() {
+		l := s.leases.byID[loan.GetLeaseId()]
+		if l == nil || l.Worker != w.Num || !l.mayLendSlots() {
+			continue
+		}
+		j := s.jobs.writable(l.Job)
+		j.setLoan(l, loan.GetTasks(), loan.GetHoldsJobBack() && loan.GetTasks() > 0)
+		if loan.GetTasks() > 0 {
+			s.leases.askBackUnstarted(l) // they would wait behind those that lend
+		}
+		s.leases.changed(j, l)
+		s.lifecycle.jobChanged(j)
 	}
 	for _, u := range op.GetLeases() {
 		l := s.leases.byID[u.GetLeaseId()]

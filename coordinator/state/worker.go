@@ -169,6 +169,14 @@ func (w *Worker) addUsage(l *Lease, n int64) {
 	}
 }
 
+// addLendingUsage is addUsage for tasks that lend their CPUs.
+func (w *Worker) addLendingUsage(l *Lease, n int64) {
+	if n != 0 {
+		w.addUsage(l, n)
+		w.Used.CPUMilli -= n * l.need.CPUMilli
+	}
+}
+
 // updateFreeDevices updates what is derived from the worker's devices and their leases.
 func (w *Worker) updateFreeDevices() {
 	w.deviceTable.updateFree()

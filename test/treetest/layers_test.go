@@ -96,11 +96,14 @@ var layers = []layer{
 		reason: "it names errors for the services, and serves nothing",
 	},
 	{folder: "coordinator/imageshare", allow: []string{"proto"}, reason: "pure: reports of nodes in, orders out"},
+	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
+	{folder: "coordinator/internal/taskwaits", allow: []string{"proto", "internal", "coordinator/state"}, reason: "it joins reports with the state, and knows no session"},
 	{
 		folder: "coordinator/dispatch",
 		allow: []string{
 			"proto", "sharding", "internal",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare", "coordinator/internal/livehistory",
+			"coordinator/internal/reconcile", "coordinator/internal/taskwaits",
 		},
 		tests:  []string{"coordinator/journal", "worker/core"},
 		reason: "worker sessions turn messages into commands for the engine; durability is the engine's business",
@@ -172,7 +175,6 @@ var layers = []layer{
 		},
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
 	},
-	{folder: "coordinator/internal/reconcile", reason: "it knows keys and times, and nothing of what they stand for"},
 	{folder: "coordinator/internal/notify/channel", allow: []string{"proto", "internal"}, reason: "it sends one message, and knows no job"},
 	{
 		folder: "coordinator/internal/notify",
@@ -242,7 +244,7 @@ var layers = []layer{
 			"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory", "coordinator/internal/taskusage",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},

@@ -41,6 +41,8 @@ type Config struct {
 	// These are calls of the API.
 	ExplainJob func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error)
 	ListLimits func(context.Context, *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error)
+	// AllWaitSince is that of taskwaits.Registry. If it is nil, all running tasks count as working.
+	AllWaitSince func(*state.State, *state.Job) int64
 	// ReadTail returns the end of what a task has printed; nothing if that cannot be read.
 	ReadTail func(ctx context.Context, task string, stream volleyv1.LogStream) []byte
 	// AwsBodies is needed for receivers in the format "aws", and Secrets for jobs that have secrets.

@@ -46,7 +46,7 @@ type watcher struct {
 	commands []engine.Command
 }
 
-// progress is when a job was last seen to move, and its ended attempts and tasks by then.
+// progress is when a job was last seen to move, and its ended attempts, tasks and records by then.
 type progress struct {
 	at    time.Time
 	ended uint64
@@ -207,10 +207,13 @@ func (w *watcher) lastMove(st *state.State, j *state.Job) time.Time {
 	}
 	counts := j.Counts()
 	attempts, _ := j.UninterruptedAttempts()
-	ended := attempts + counts.GetSucceeded() + counts.GetFailed()
+	ended := attempts + counts.GetSucceeded() + counts.GetFailed() + j.RecordCounts().GetDone()
 	p, known := w.lastProgress[j.ID]
-	if !known || p.ended != ended || counts.GetRunning() > 0 || j.Spec.GetFlow() != nil {
+	if !known || p.ended != ended || j.Spec.GetFlow() != nil {
 		p = progress{w.now, ended}
+	}
+	if at := w.lastWork(st, j); at.After(p.at) {
+		p.at = at
 	}
 	w.progress[j.ID] = p
 	awaited := []*state.Job{st.LiveCompanion(j)}
@@ -227,4 +230,17 @@ func (w *watcher) lastMove(st *state.State, j *state.Job) time.Time {
 	}
 	w.progress[j.ID] = p
 	return p.at
+}
+
+// lastWork returns when a task of the job that is running now last did something other than wait; zero: none runs.
+func (w *watcher) lastWork(st *state.State, j *state.Job) time.Time {
+	if j.Counts().GetRunning() == 0 {
+		return time.Time{}
+	}
+	if w.cfg.AllWaitSince != nil {
+		if since := w.cfg.AllWaitSince(st, j); since > 0 && since < w.now.UnixMilli() {
+			return time.UnixMilli(since)
+		}
+	}
+	return w.now
 }
