@@ -29,9 +29,11 @@ const (
 	// crawlPart takes the place of the limit's name in a crawler's URL. It is not a valid name of a
 	// limit.
 	crawlPart = "CRAWL"
-	// noCredentialsPart precedes the page's URL after a redirect to another site, which must not get the
-	// credentials that were meant for the first.
+	// noCredentialsPart precedes the page's URL after a redirect to another site, if the request had credentials:
+	// the client sees no change of host, and sends them again.
 	noCredentialsPart = "-/"
+	// urlHeader has the page's own URL in each response.
+	urlHeader = "Volley-Url"
 	// maxSpacing bounds what a site may ask for with Crawl-delay.
 	maxSpacing = time.Minute
 )
@@ -46,6 +48,10 @@ type crawler struct {
 	limit     string
 	agent     string // user agent for requests that have none
 	base      string
+	cookies   cookieStore
+	// foreignHosts are those that only a redirect has led to, and ownHosts those that the program has named before
+	// that. A foreign one may not ask for credentials: the client would answer with those of the first.
+	foreignHosts, ownHosts recentHosts
 }
 
 func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -57,6 +63,9 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeError(w, http.StatusBadRequest, err.Error())
 		return
 	}
+	w.Header().Set(urlHeader, page.String())
+	sessions, ownCookies := splitCookies(req.Header)
+	hasCredentials := len(ownCookies) > 0 || req.Header.Get("Authorization") != ""
 	agent := req.UserAgent()
 	if agent == "" || libraryRE.MatchString(agent) {
 		agent = c.agent
@@ -91,11 +100,18 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			}
 			if bare {
 				h.Del("Authorization")
-				h.Del("Cookie")
+				ownCookies = nil
+			}
+			h.Del("Cookie")
+			if pairs := c.cookies.appendCookies(ownCookies, sessions, page); len(pairs) > 0 {
+				h.Set("Cookie", strings.Join(pairs, "; "))
 			}
 		},
 		ModifyResponse: func(resp *http.Response) error {
-			c.rewriteLinks(resp, page, bare)
+			resp.Header.Del(urlHeader)
+			_, basePath, _ := strings.Cut(strings.TrimPrefix(c.base, "http://"), "/")
+			c.cookies.takeCookies(resp.Header, sessions, page, "/"+basePath)
+			c.rewriteLinks(resp, page, bare, hasCredentials)
 			return nil
 		},
 	}).ServeHTTP(w, req)
@@ -122,18 +138,28 @@ func (c *crawler) routeTo(page *url.URL) *route {
 }
 
 // rewriteLinks makes redirects, and headers that link to other pages, lead through the proxy again.
-func (c *crawler) rewriteLinks(resp *http.Response, page *url.URL, bare bool) {
-	// The client sees all sites as one host, and would send each the cookies of all.
-	resp.Header.Del("Set-Cookie")
+func (c *crawler) rewriteLinks(resp *http.Response, page *url.URL, bare, hasCredentials bool) {
+	if !bare && !c.foreignHosts.has(hostPort(page)) {
+		c.ownHosts.add(hostPort(page))
+	} else if !c.ownHosts.has(hostPort(page)) {
+		resp.Header.Del("Www-Authenticate")
+	}
 	rewriteHeaderLinks(resp, func(u *url.URL) string {
-		switch {
+		switch leaves := !keepsCredentials(page, u); {
 		case u.Scheme != "http" && u.Scheme != "https":
 			return ""
-		case bare || u.Host != page.Host || u.Scheme != page.Scheme:
+		case bare, leaves && (hasCredentials || resp.StatusCode/100 != 3): // a paging link may be followed much later
 			return c.base + "/" + noCredentialsPart + u.String()
+		case leaves, !c.ownHosts.has(hostPort(page)):
+			c.foreignHosts.add(hostPort(u))
 		}
 		return c.base + "/" + u.String()
 	})
+}
+
+// keepsCredentials reports whether those for one page may go to another: on the same host and port, or from http to https.
+func keepsCredentials(from, to *url.URL) bool {
+	return strings.EqualFold(from.Host, to.Host) && (from.Scheme == to.Scheme || to.Scheme == "https")
 }
 
 // siteOf is the key under which a page is paced: its registered domain, or else its host and port.
@@ -162,7 +188,7 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 		case rules != nil || err != nil:
 			return rules, err
 		case busy != nil:
-			endWait := c.requester.Waits.noteWait(&volleyv1.LimitUse{Name: c.limit}) // the fetch needs a permit
+			endWait := c.requester.Waits.noteWait(&volleyv1.LimitUse{Name: c.limit, Key: siteOf(page)}) // the fetch needs a permit
 			select {
 			case <-busy:
 				endWait()
@@ -184,7 +210,13 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 func (c *crawler) fetchRules(ctx context.Context, at, agent string) (text string, keep time.Duration, err error) {
 	for range 1 + maxRobotsRedirects {
 		var next string
-		if text, next, keep, err = c.readRules(ctx, at, agent); err != nil || next == "" {
+		for range maxTries {
+			text, next, keep, err = c.readRules(ctx, at, agent)
+			if err == nil || keep <= 0 { // else the next permit comes after the pause, and no page fails because of it
+				break
+			}
+		}
+		if err != nil || next == "" {
 			return text, keep, err
 		}
 		at = next

@@ -49,6 +49,7 @@ func newWeb(t *testing.T, f Taker, sites http.HandlerFunc) *web {
 	p.crawlTransport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, network, s.Listener.Addr().String())
 	}
+	p.crawlTransport.DialTLSContext = p.crawlTransport.DialContext // https without a certificate
 	w := &web{client: client(t)}
 	w.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	p.robots.now = func() time.Time { return time.Now().Add(time.Duration(w.passed.Load())) }
@@ -70,7 +71,6 @@ func TestCrawl(t *testing.T) {
 	const robots = "User-agent: *\nDisallow: /private\nCrawl-delay: 0.02\n\nUser-agent: mybot\nCrawl-delay: 90\n"
 	f := &fakeTaker{asked: make(chan Request, 9)}
 	x := newWeb(t, f, func(w http.ResponseWriter, req *http.Request) {
-		h := w.Header()
 		switch req.URL.Path {
 		case "/robots.txt":
 			fmt.Fprint(w, robots)
@@ -79,7 +79,6 @@ func TestCrawl(t *testing.T) {
 		case "/far":
 			http.Redirect(w, req, "https://example.org/b", http.StatusFound)
 		default:
-			h.Set("Set-Cookie", "a=b")
 			fmt.Fprintf(w, "%s %s %s%s%s", req.Host, req.URL, req.UserAgent(), req.Header["Authorization"], req.Header["Referer"])
 		}
 	})
@@ -100,7 +99,9 @@ func TestCrawl(t *testing.T) {
 		{"disallowed", "/http://example.co.uk/private?x", nil, 403, "volley: http://example.co.uk/robots.txt does not allow volley-crawler/1 to fetch /private?x: Disallow: /private\""},
 		{"allowed to this one", "/http://example.co.uk/private", []string{"User-Agent", "Mozilla/5.0 (compatible; MyBot/2; +x)"}, 200, "MyBot"},
 		{"redirected", "/http://example.co.uk/near", nil, 302, x.base + "/http://example.co.uk/b?c=d"},
-		{"sent elsewhere", "/http://example.co.uk/far", nil, 302, x.base + "/-/https://example.org/b"},
+		{"sent elsewhere", "/http://example.co.uk/far", nil, 302, x.base + "/https://example.org/b"},
+		{"with a password", "/http://example.co.uk/far", []string{"Authorization", "x"}, 302, x.base + "/-/https://example.org/b"},
+		{"with its own cookie", "/http://example.co.uk/far", []string{"Cookie", "a=b"}, 302, x.base + "/-/https://example.org/b"},
 		{"from elsewhere", "/-/http://example.co.uk/", []string{"Authorization", "secret"}, 200, ours + "[][]"},
 		{"no page", "", nil, 400, "$VOLLEY_CRAWL_URL/https://example.com/page"},
 		{"no scheme", "/example.com/a", nil, 400, "with its scheme"},
@@ -111,7 +112,7 @@ func TestCrawl(t *testing.T) {
 		if at := resp.Header.Get("Location"); at != "" {
 			text = at
 		}
-		if resp.StatusCode != tt.status || !strings.Contains(text, tt.want) || resp.Header.Get("Set-Cookie") != "" {
+		if resp.StatusCode != tt.status || !strings.Contains(text, tt.want) {
 			t.Errorf("%s: %s %s\nwant %d %s", tt.name, resp.Status, text, tt.status, tt.want)
 		}
 		for len(f.asked) > 0 {

@@ -40,6 +40,7 @@
 // # Timeouts
 //
 // A running task takes all permits through its Requester, whose Waits pauses the clock of its timeout meanwhile.
+// With the Pauses that the coordinator announces, Waits also tells whether the task waits for one.
 //
 // # Retry times
 //

@@ -201,6 +201,9 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 	}
 	out := req.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{GotConn: c.gotConn}))
 	b.attachTo(out)
+	if !isIdempotent(req) {
+		r.requester.Waits.noteWrite()
+	}
 	resp, err := cmp.Or(r.transport, r.proxy.transport).RoundTrip(out)
 	if err != nil {
 		if cause := context.Cause(c.ctx); c.err == nil && errors.Is(cause, errSlotLost) {
@@ -283,7 +286,7 @@ func (r *route) sleepJitter(ctx context.Context) error {
 
 // sleep delays a request. Like the wait for its permit, that is not the task's time.
 func (r *route) sleep(ctx context.Context, d time.Duration) error {
-	defer r.requester.Waits.noteWait(&volleyv1.LimitUse{Name: r.limit})()
+	defer r.requester.Waits.noteWait(&volleyv1.LimitUse{Name: r.limit, Key: r.key})()
 	select {
 	case <-time.After(d):
 		return nil

@@ -17,7 +17,9 @@ type Waits struct {
 	Clock clock.Pausable
 
 	mu      sync.Mutex
-	limits  []limitWaits // with waits or slots
+	limits  []limitWaits           // with waits or slots
+	asked   [][]*volleyv1.LimitUse // by each request that waits
+	wroteAt clock.Moment           // see WroteSince
 	paused  bool
 	forward func(paused bool) // nil: none
 }
@@ -53,6 +55,35 @@ func (w *Waits) NoteSlots(p *Reservation) (end func()) {
 	return func() { w.addCounts(uses, 0, -1) }
 }
 
+// AwaitedPause returns the pause that the task waits for. It is nil if any request waits for something else, since the
+// task then still gets on. w may be nil.
+func (w *Waits) AwaitedPause(pauses *Pauses) *volleyv1.Pause {
+	if w == nil || pauses == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.asked) == 0 || slices.ContainsFunc(w.asked, func(uses []*volleyv1.LimitUse) bool { return pauses.ofRequest(uses) == nil }) {
+		return nil
+	}
+	return pauses.ofRequest(w.asked[0])
+}
+
+// WroteSince reports whether the task has sent a request since then that may not be repeated, such as a POST.
+func (w *Waits) WroteSince(then clock.Moment) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.wroteAt >= then
+}
+
+func (w *Waits) noteWrite() {
+	if w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.wroteAt = clock.Now()
+	}
+}
+
 // noteWait counts a wait for the limits until end is called.
 func (w *Waits) noteWait(uses ...*volleyv1.LimitUse) (end func()) {
 	w.addCounts(uses, 1, 0)
@@ -65,6 +96,14 @@ func (w *Waits) addCounts(uses []*volleyv1.LimitUse, waiting, held int) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	switch {
+	case len(uses) == 0:
+	case waiting > 0:
+		w.asked = append(w.asked, uses)
+	case waiting < 0:
+		at := slices.IndexFunc(w.asked, func(other []*volleyv1.LimitUse) bool { return slices.Equal(other, uses) })
+		w.asked = slices.Delete(w.asked, at, at+1)
+	}
 	for _, u := range uses {
 		i := slices.IndexFunc(w.limits, func(l limitWaits) bool { return l.name == u.GetName() })
 		if i < 0 {

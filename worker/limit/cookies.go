@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package limit
+
+import (
+	"container/list"
+	"crypto/rand"
+	"encoding/hex"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/net/publicsuffix"
+)
+
+const (
+	// sessionPrefix begins the name of a cookie that identifies a client's jar. The rest of the name is random. So a
+	// client whose first requests overlap keeps all the sessions that they get.
+	sessionPrefix = "volley-session-"
+	// maxCookieBytes bounds one Set-Cookie, maxJarBytes the cookies of one site, and maxStoreBytes all of a process.
+	maxCookieBytes, maxJarBytes, maxStoreBytes = 8 << 10, 256 << 10, 8 << 20
+	// cookieOverhead is about the bytes that a jar needs for a cookie besides its text.
+	cookieOverhead = 512
+)
+
+// cookieStore keeps the cookies that sites set during a crawl. A client's own jar cannot: it sees all sites as one
+// plain HTTP host, so Domain, Path and Secure mean nothing there. The client gets a session cookie instead, and a
+// request with that gets the cookies of its page. A client without a jar has no cookies, and two jars share none.
+//
+// The zero value is ready. It is safe for concurrent use.
+type cookieStore struct {
+	mu    sync.Mutex
+	jars  map[jarKey]*list.Element
+	byUse list.List // of *siteJar, the last used first
+	bytes int
+}
+
+type jarKey struct{ session, site string }
+
+// siteJar has the cookies of one site. Names and values are in hex: package http refuses some that clients take, such as JSON.
+type siteJar struct {
+	key   jarKey
+	jar   *cookiejar.Jar
+	sizes map[string]int // in bytes, by host, scope and name
+	bytes int
+}
+
+// splitCookies divides the Cookie headers of a request into sessions, and the program's own pairs of name and value.
+func splitCookies(h http.Header) (sessions, own []string) {
+	for pair := range strings.SplitSeq(strings.Join(h.Values("Cookie"), ";"), ";") {
+		pair = strings.TrimSpace(pair)
+		if strings.HasPrefix(pair, sessionPrefix) {
+			sessions = append(sessions, cookieName(pair))
+		} else if pair != "" {
+			own = append(own, pair)
+		}
+	}
+	return sessions, own
+}
+
+func cookieName(pair string) string {
+	name, _, _ := strings.Cut(pair, "=")
+	return strings.TrimSpace(name)
+}
+
+// appendCookies appends the cookies for a page to pairs, except those whose names are there already.
+func (s *cookieStore) appendCookies(pairs, sessions []string, page *url.URL) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, session := range sessions {
+		e, earlier := s.jars[jarKey{session, siteOf(page)}], pairs
+		if e == nil {
+			continue
+		}
+		s.byUse.MoveToFront(e)
+		for _, c := range e.Value.(*siteJar).jar.Cookies(page) {
+			pair, _ := hex.DecodeString(c.Value) // takeCookies has encoded it
+			if !slices.ContainsFunc(earlier, func(other string) bool { return cookieName(other) == cookieName(string(pair)) }) {
+				pairs = append(pairs, string(pair))
+			}
+		}
+	}
+	return pairs
+}
+
+// takeCookies stores the cookies of a page's response. It leaves copies that a program can read, as it must for a CSRF
+// token, under a path that no request has. basePath is that of the crawler's URL.
+func (s *cookieStore) takeCookies(h http.Header, sessions []string, page *url.URL, basePath string) {
+	lines := h.Values("Set-Cookie")
+	h.Del("Set-Cookie")
+	for _, line := range lines {
+		pair, attributes, _ := strings.Cut(line, ";")
+		pair = strings.TrimSpace(pair)
+		c, err := http.ParseSetCookie(hex.EncodeToString([]byte(cookieName(pair))) + "=" + hex.EncodeToString([]byte(pair)) + ";" + attributes)
+		if err != nil || len(line) > maxCookieBytes || !strings.Contains(pair, "=") || strings.HasPrefix(pair, sessionPrefix) {
+			continue
+		}
+		if len(sessions) == 0 {
+			sessions = []string{sessionPrefix + rand.Text()}
+			h.Add("Set-Cookie", sessions[0]+"=1; Path="+basePath)
+		}
+		for _, session := range sessions {
+			s.storeCookie(jarKey{session, siteOf(page)}, page, c)
+		}
+		scope := http.Cookie{Name: "x", Path: basePath + "/cookies/" + url.PathEscape(siteOf(page)), Expires: c.Expires, MaxAge: c.MaxAge}
+		if !strings.Contains(pair, ",") { // some clients would see two cookies, the first without the path
+			h.Add("Set-Cookie", pair+strings.TrimPrefix(scope.String(), "x="))
+		}
+	}
+}
+
+func (s *cookieStore) storeCookie(key jarKey, page *url.URL, c *http.Cookie) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.jars == nil {
+		s.jars = map[jarKey]*list.Element{}
+	}
+	if s.jars[key] == nil {
+		jar, _ := cookiejar.New(&cookiejar.Options{PublicSuffixList: publicsuffix.List}) // it never fails
+		s.jars[key] = s.byUse.PushFront(&siteJar{key: key, jar: jar, sizes: map[string]int{}})
+	}
+	j, path := s.jars[key].Value.(*siteJar), c.Path
+	if !strings.HasPrefix(path, "/") {
+		path = page.Path[:strings.LastIndex(page.Path, "/")+1]
+	}
+	id := strings.Join([]string{page.Host, c.Domain, path, c.Name}, ";")
+	growth := cookieOverhead + len(id) + len(c.Value) - j.sizes[id]
+	if j.sizes[id] == 0 && j.bytes+growth > maxJarBytes {
+		return
+	}
+	j.jar.SetCookies(page, []*http.Cookie{c})
+	j.sizes[id], j.bytes, s.bytes = j.sizes[id]+growth, j.bytes+growth, s.bytes+growth
+	for s.bytes > maxStoreBytes {
+		oldest := s.byUse.Remove(s.byUse.Back()).(*siteJar)
+		delete(s.jars, oldest.key)
+		s.bytes -= oldest.bytes
+	}
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package limit
+
+import (
+	"cmp"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// minPostponement is how much of a pause must be left for postponing to be cheaper than waiting.
+const minPostponement = 10 * time.Second
+
+// Pauses is the pauses that the coordinator has announced. It never changes. nil has none.
+type Pauses struct {
+	byLimit     map[string]map[string]*volleyv1.Pause // then by key
+	mayPostpone bool
+	// sentAt is the coordinator's time in Unix milliseconds at about receivedAt.
+	sentAt     int64
+	receivedAt clock.Moment
+}
+
+// NewPauses reads a message that has just arrived, or nil.
+func NewPauses(m *volleyv1.Pauses) *Pauses {
+	if len(m.GetPauses()) == 0 {
+		return nil
+	}
+	ps := &Pauses{byLimit: map[string]map[string]*volleyv1.Pause{}, mayPostpone: m.GetMayPostpone(), sentAt: m.GetNow(), receivedAt: clock.Now()}
+	for _, p := range m.GetPauses() {
+		if ps.byLimit[p.GetLimit()] == nil {
+			ps.byLimit[p.GetLimit()] = map[string]*volleyv1.Pause{}
+		}
+		ps.byLimit[p.GetLimit()][p.GetKey()] = p
+	}
+	return ps
+}
+
+// Has reports whether a limit, or a key of it, is paused.
+func (ps *Pauses) Has(limit string) bool { return ps != nil && ps.byLimit[limit] != nil }
+
+// ofRequest returns a pause that holds up a request for these limits, or nil.
+func (ps *Pauses) ofRequest(uses []*volleyv1.LimitUse) (p *volleyv1.Pause) {
+	for _, u := range uses {
+		p = cmp.Or(p, ps.byLimit[u.GetName()][""], ps.byLimit[u.GetName()][u.GetKey()])
+	}
+	return p
+}
+
+// Postpones reports whether records are postponed for p, which is one of ps or nil.
+func (ps *Pauses) Postpones(p *volleyv1.Pause) bool {
+	return p.GetKey() != "" && ps.mayPostpone && p.GetUntil()-ps.sentAt >= (clock.Since(ps.receivedAt)+minPostponement).Milliseconds()
+}
+
+// OfRecord returns the pause for which a record with these values is postponed, or nil. All its URLs must be of
+// paused sites, since one may only say where the other was found. Without a URL, the name of a host will do.
+func (ps *Pauses) OfRecord(limit string, values []string) *volleyv1.Pause {
+	var ofURL, ofHost *volleyv1.Pause
+	for _, value := range values {
+		value = strings.TrimSpace(value)
+		if !strings.HasPrefix(value, "http://") && !strings.HasPrefix(value, "https://") {
+			ofHost = cmp.Or(ofHost, ps.ofPage(limit, "http://"+value))
+			continue
+		}
+		ofURL = ps.ofPage(limit, value)
+		if ofURL == nil {
+			return nil
+		}
+	}
+	return cmp.Or(ofURL, ofHost)
+}
+
+func (ps *Pauses) ofPage(limit, address string) *volleyv1.Pause {
+	page, err := url.Parse(address)
+	if err != nil || page.User != nil || !ps.Has(limit) {
+		return nil
+	}
+	if p := ps.byLimit[limit][siteOf(page)]; ps.Postpones(p) {
+		return p
+	}
+	return nil
+}
