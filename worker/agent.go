@@ -175,7 +175,7 @@ func (a *Agent) wireParts() {
 	sched.starts.Wake = a.reports.wake
 	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
 	a.permits = newPermits(mu, log, a.core, link, sched)
-	sched.permits = a.permits
+	sched.permits, sched.waits.sched = a.permits, sched
 	a.sched, a.reports.sched, a.reports.core = sched, sched, a.core
 
 	a.sampler = tasksample.New(tasksample.Config{AppendTasks: sched.appendSampledTasks, GPUs: a.devs.Monitor(), Wake: link.wakeWriter})
@@ -324,6 +324,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 		wg.Go(func() { a.procs.Run(inner) })
 		wg.Go(func() { a.sampler.Run(inner) })
+		wg.Go(func() { a.sched.waits.run(inner) })
 	}
 	a.log.Info("worker started", "name", a.cfg.Name, "epoch", a.dir.epoch,
 		"cpu_milli", a.sched.total.cpu, "memory_bytes", a.sched.total.memory, "gpu", a.sched.total.gpu/devices.Whole,

@@ -264,6 +264,7 @@ func (c *connector) hello() *volleyv1.Hello {
 // under mu.
 func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	c.core.Receive(m, c.cfg.boot())
+	c.sched.waits.receive(m)
 	c.sched.addJobs(m.GetJobs())
 	for _, j := range m.GetJobs() {
 		c.sched.jobs[j.GetJob()].SetSecrets(j)
@@ -340,10 +341,11 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		if m.Images, s.images = s.images, nil; m.Images == nil {
 			m.Images = c.images.takeReport()
 		}
+		c.sched.waits.takeNews(m)
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
 		deviceNews := c.devs.TakeNews(&s.samples, m)
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
-		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
+		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetWaits() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
 			select {
 			case <-s.wakeup:
 				continue

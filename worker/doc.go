@@ -99,6 +99,12 @@
 // tasks that it adopts. A permit that cannot be renewed in time is lost: the task is killed without its
 // grace period before another gets the permit, and is reported as preempted.
 //
+// # Tasks that wait
+//
+// The waitWatcher asks each task for what it waits, reports that, and lends its CPU to others. That is the one
+// exception to promise 3: a task goes on as soon as its wait ends, and then nothing starts until there is room again.
+// A task of a crawl that needs a paused site is given back to the coordinator instead; see postponer in package executor.
+//
 // # Effect on the process
 //
 // The first Agent that runs processes raises GOMAXPROCS by one, unless the environment sets it; see

@@ -56,6 +56,7 @@ type scheduler struct {
 
 	// Guarded by mu.
 	gate              startGate
+	waits             waitWatcher
 	jobs              map[uint64]*job
 	free              resources
 	slots             []*slot
@@ -462,6 +463,8 @@ func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) 
 	sc.mu.Lock()
 	l, t := s.lease, &s.task
 	s.lease = nil
+	s.endLoan()
+	s.wait = taskWait{}
 	sc.free.add(s.reserved)
 	if !t.Devices.IsEmpty() {
 		sc.devs.Release(t.Devices)

@@ -26,6 +26,7 @@ type slot struct {
 	lease    *lease    // nil: idle
 	held     core.Task // the task as the core knows it
 	reserved resources
+	wait     taskWait
 	// permitReleased ends the goroutine that watches the task's permit; nil: there is none.
 	permitReleased chan struct{}
 	// number is the slot's number at the supervisor. recordedSeq is the last exit whose result is
@@ -125,6 +126,34 @@ func (s *slot) setTaskOf(l *lease) {
 	if s.task.MultiNode = nil; l.multiNode != nil {
 		s.task.MultiNode = &l.multiNode.MultiNode
 	}
+}
+
+// setWait notes for what the task waits; nil: it works. A wait for the same thing keeps its beginning.
+func (s *slot) setWait(w *volleyv1.Wait, now time.Time) {
+	if w != nil {
+		w.Since = now.UnixMilli()
+		if old := s.wait.Wait; old.GetKind() == w.GetKind() && old.GetLimit() == w.GetLimit() && old.GetKey() == w.GetKey() {
+			w.Since = old.GetSince()
+		}
+	}
+	s.wait.Wait = w
+}
+
+// mayLendCPU is false for the tasks whose loans the coordinator would not count, and for those that lend already.
+func (s *slot) mayLendCPU() bool {
+	t := &s.task
+	return s.wait.lentCPU == 0 && s.reserved.cpu > 0 && t.HasStarted() && t.MultiNode == nil && t.Spec.GetResources().GetGpu() == 0 && !t.Spec.GetResources().GetExclusive()
+}
+
+func (s *slot) lendCPU() {
+	s.wait.lentCPU = s.reserved.cpu
+	s.sched.free.cpu += s.wait.lentCPU
+}
+
+// endLoan takes the task's CPU back. If others have it, the node is overfull, and starts nothing until tasks have ended.
+func (s *slot) endLoan() {
+	s.sched.free.cpu -= s.wait.lentCPU
+	s.wait.lentCPU = 0
 }
 
 // stop stops the slot's task.

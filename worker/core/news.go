@@ -90,6 +90,22 @@ func (n *leaseNews) addPreempted(t *Task, endedAgo time.Duration, moved bool) {
 	}
 }
 
+// addPostponed notes a task with OUTCOME_POSTPONED.
+func (n *leaseNews) addPostponed(t *Task, r *Result, withMetric bool) {
+	rep := n.report
+	if r.Unstarted {
+		rep.Returned = append(rep.Returned, t.First, t.Count)
+	} else {
+		n.addResult(t.First, t.Count, r, withMetric)
+	}
+	if len(rep.Postponed) == 0 || rep.Postponed[len(rep.Postponed)-1].GetPause() != r.Pause {
+		rep.Postponed = append(rep.Postponed, &volleyv1.PostponedTasks{Pause: r.Pause})
+		n.bytes += 20 + len(r.Pause.GetLimit()) + len(r.Pause.GetKey())
+	}
+	n.bytes += 16
+	addRun(&rep.Postponed[len(rep.Postponed)-1].Runs, t.First, t.Count)
+}
+
 // addHistory does nothing for nil.
 func (n *leaseNews) addHistory(u *volleyv1.HistoryUpdate) {
 	if u != nil {

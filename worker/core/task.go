@@ -68,6 +68,10 @@ type Result struct {
 	Parts []PartResult
 	// Lost: the outcome is unknown, through no fault of the task. It is reported as preempted.
 	Lost bool
+	// With OUTCOME_POSTPONED, Pause is what the task has to wait for; nil: nothing. If Unstarted is set, it is
+	// handed back without an attempt.
+	Pause     *volleyv1.Pause
+	Unstarted bool
 	// EndedAgo is how long ago the process of a preempted task ended. The time since was spent storing its
 	// files, and does not count as work.
 	EndedAgo time.Duration

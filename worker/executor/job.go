@@ -36,6 +36,11 @@ type Job struct {
 	encoded     []byte
 	hasSpecFile atomic.Bool
 	warmHistory warmHistory
+	downloads   transfers // of its inputs
+	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
+	// for all its records, so shards are postponed whole.
+	crawlLimit       string
+	shardIsOneResult atomic.Bool
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.
 	warnedOfGPUs atomic.Bool
 	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the
@@ -49,7 +54,7 @@ type Job struct {
 func NewJob(m *volleyv1.WorkerJob) *Job {
 	j := &Job{
 		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(),
-		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}),
+		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
 	}
 	if j.hasSecret(remote.CredentialsSecret) {
 		j.s3 = remote.NewClient(j.s3Credentials)
@@ -157,4 +162,12 @@ func (j *Job) awaitCredentials(ctx context.Context, secret string) (string, erro
 // Grace returns the time between SIGTERM and SIGKILL for the tasks of a job.
 func Grace(spec *volleyv1.JobSpec) time.Duration {
 	return cmp.Or(time.Duration(spec.GetGraceMs())*time.Millisecond, runner.DefaultGrace)
+}
+
+// InputWait returns why the job's files do not arrive, or nil.
+func (j *Job) InputWait() *volleyv1.Wait {
+	if trouble := j.downloads.trouble(); trouble != "" {
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_INPUTS, Detail: trouble}
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -130,4 +131,14 @@ func crawlUserAgent(version, contact string) string {
 		agent += " (+" + contact + ")"
 	}
 	return agent
+}
+
+// crawlLimitOf returns the limit under which a job fetches pages; empty: it fetches none.
+func crawlLimitOf(spec *volleyv1.JobSpec) string {
+	for _, v := range spec.GetEnv() {
+		if v.GetName() == crawlVariable {
+			return v.GetValue()
+		}
+	}
+	return ""
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -64,12 +65,13 @@ const failedAfterRows = "it failed after it had reported a row for each record: 
 // mapTask runs one task of a map with Map.data, in as many processes as it takes to find its bad records,
 // and derives the task's result from theirs. It belongs to the goroutine of its slot.
 type mapTask struct {
-	slot    *Slot
-	task    *Task
-	spec    *volleyv1.Map
-	reader  *dataset.Reader // the slot's
-	tracker *records.Tracker
-	search  records.Search
+	slot      *Slot
+	task      *Task
+	spec      *volleyv1.Map
+	reader    *dataset.Reader // the slot's
+	tracker   *records.Tracker
+	search    records.Search
+	postponer postponer
 
 	// adopted is the process that an earlier agent started, until it has been waited for.
 	adopted *adoptedProcess
@@ -108,7 +110,9 @@ type adoptedProcess struct {
 }
 
 func newMapTask(s *Slot, t *Task) *mapTask {
-	return &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader()}
+	m := &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader()}
+	m.postponer.m = m
+	return m
 }
 
 // run runs the task and stores in r how it ended.
@@ -118,6 +122,10 @@ func (m *mapTask) run(r *Result) {
 		return
 	}
 	defer m.close(r)
+	if m.postponer.holdBack(r) {
+		return
+	}
+	m.task.noteWorkSaved()
 	if !m.spec.GetServe() {
 		if err := m.awaitObjects(m.tracker.Pending(), !m.tracker.Task().Whole); err != nil {
 			r.SetNotStarted(err)
@@ -223,6 +231,7 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 // close reports the last answers. The write-ahead file stays until they are in the spool.
 func (m *mapTask) close(r *Result) {
 	m.slot.outputs.checkRecords(r)
+	m.postponer.settle(r)
 	if r.succeeded() && m.tracker.Task().Whole {
 		m.tracker.ReportAll()
 	}
@@ -230,6 +239,9 @@ func (m *mapTask) close(r *Result) {
 		if name := objects.TakeLostOutput(); name != "" {
 			r.addReason(fmt.Sprintf(lostOutputWarning, name))
 		}
+	}
+	if m.tracker.HasDroppedRecords() {
+		r.addReason(fmt.Sprintf("a link or other record under `add` is larger than %d KiB, and was left out", rows.MaxAddedRecord>>10))
 	}
 	if path := m.tracker.Close(); path != "" && !r.Abandoned {
 		m.task.AfterSpooled(func() { _ = os.Remove(path) }) // if it stays, its reports are repeated

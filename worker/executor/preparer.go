@@ -248,12 +248,18 @@ func inputsBelow(startSubdir string, inputs []*volleyv1.Input) []*volleyv1.Input
 // there is an error.
 func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j *Job) ([]string, error) {
 	files := make([]string, 0, len(inputs))
+	if len(inputs) == 0 {
+		return files, nil
+	}
+	tries, endTries := context.WithCancel(ctx)
+	defer endTries()
+	source := j.downloads.watchSource(tries, p.cfg.Agent.ReadBlob)
 	for i, in := range inputs {
 		var target string
 		err := stage.ValidateInput(in)
 		pause := fetchBackoff
 		for try := 1; err == nil; try++ {
-			target, err = p.stage.Fetch(ctx, in, p.cfg.Agent.ReadBlob)
+			target, err = p.stage.Fetch(ctx, in, source)
 			if err == nil || try == fetchTries || !isTransient(err) {
 				break
 			}

@@ -58,6 +58,8 @@ type Processes struct {
 	Disk               *diskspace.Watcher
 	// Permits serves the requests of running tasks for permits. The caller sets it before the first task runs.
 	Permits limit.Taker
+	// Pauses has the current pauses of limits. The caller keeps it up to date.
+	Pauses atomic.Pointer[limit.Pauses]
 
 	cfg           *Config
 	log           *slog.Logger
@@ -545,6 +547,7 @@ func (p *Processes) workdirOf(ref output.Ref) string {
 
 // asker identifies the task in its requests for permits.
 func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
+	t.permitWaits.Store(waits)
 	return limit.Requester{Taker: p.Permits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
 }
 

@@ -43,6 +43,9 @@ type Result struct {
 	parts []partResult
 	// requeueRequested: the task asked to be queued again, and Outcome is the answer.
 	requeueRequested bool
+	// pause and unstarted are as in core.Result.
+	pause     *volleyv1.Pause
+	unstarted bool
 	// signalled: a signal ended the process, and ExitCode says which.
 	signalled bool
 }
@@ -68,6 +71,12 @@ func (r *Result) SetNotStarted(err error) {
 	}
 }
 
+// setPostponed makes r the result of a task that runs again after a pause; nil: at once.
+func (r *Result) setPostponed(pause *volleyv1.Pause) {
+	r.Outcome, r.ExitCode, r.Reason, r.pause = volleyv1.Outcome_OUTCOME_POSTPONED, 0, "", pause
+	r.Output, r.HasMetric, r.parts = nil, false, nil
+}
+
 // ToReport fills in the part of the result that goes to the coordinator. to must be zero.
 func (r *Result) ToReport(to *core.Result) {
 	to.Outcome, to.ExitCode, to.Reason, to.Lost = r.Outcome, uint32(r.ExitCode), r.Reason, r.Lost
@@ -76,7 +85,7 @@ func (r *Result) ToReport(to *core.Result) {
 		to.GPU = core.GPUUse{} // what its GPUs drew meanwhile is not its use
 	}
 	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
-	to.History = r.history
+	to.History, to.Pause, to.Unstarted = r.history, r.pause, r.unstarted
 	if len(r.parts) > 0 {
 		to.Parts = make([]core.PartResult, len(r.parts))
 		for i := range r.parts {

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
@@ -386,6 +387,9 @@ func (s *Slot) fetchOwnInputs(c *execution) error {
 	}
 	inputs := inputsOfFiles(s.prep.startSubdir, own.GetFiles())
 	files, err := s.p.preparer.fetchInputs(s.p.outputsCtx, inputs, c.task.job)
+	for errors.Is(err, syscall.ENOSPC) && s.p.Disk.IsFull() && s.awaitSpace(c.task) {
+		files, err = s.p.preparer.fetchInputs(s.p.outputsCtx, inputs, c.task.job)
+	}
 	if err != nil {
 		return err
 	}
@@ -395,6 +399,15 @@ func (s *Slot) fetchOwnInputs(c *execution) error {
 	}
 	s.workdir.SwitchJob(c.project, true)
 	return nil
+}
+
+// awaitSpace blocks until no disk is full. It returns false if the task is stopped first, or the worker leaves.
+func (s *Slot) awaitSpace(t *Task) bool {
+	ctx, cancel := context.WithCancel(s.p.outputsCtx)
+	defer cancel()
+	t.setOnStop(func(string) { cancel() }, nil)
+	defer t.setOnStop(nil, nil)
+	return s.p.Disk.AwaitSpace(ctx)
 }
 
 // projectOf returns the files that a task finds in its directory.
@@ -1178,6 +1191,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 	if sv == nil {
 		return ""
 	}
+	c.task.savesLast.Store(true)
 	if r.Abandoned && s.sock != nil {
 		s.sock.HandOverSaver()
 	} else {

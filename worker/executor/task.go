@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -77,6 +80,14 @@ type Task struct {
 	saver   atomic.Pointer[saver.Saver] // nil: the task has no checkpoints
 	// socket is that of its slot, once the task has it.
 	socket atomic.Pointer[tasksocket.Socket]
+	// permitWaits is that of its slot, likewise.
+	permitWaits atomic.Pointer[limit.Waits]
+	uploads     transfers // of its outputs
+	// savesLast: its process has ended, and its last checkpoint is being saved.
+	savesLast atomic.Bool
+	// workSavedAt is the clock.Moment at which a task of a crawl began, or last reported records; 0: it is none.
+	workSavedAt atomic.Int64
+	stoppedFor  atomic.Pointer[volleyv1.Pause] // see StopForPause
 
 	mu      sync.Mutex
 	stopped bool
@@ -99,6 +110,11 @@ func (t *Task) Reset() {
 	if t.pid.Load() != 0 || t.saver.Load() != nil { // loads cost a tenth of stores
 		t.pid.Store(0)
 		t.saver.Store(nil)
+		t.savesLast.Store(false)
+	}
+	if t.workSavedAt.Load() != 0 {
+		t.workSavedAt.Store(0)
+		t.stoppedFor.Store(nil)
 	}
 	t.socket.Store(nil)
 	t.StoppedEarly.Store(false)
@@ -129,6 +145,9 @@ func (t *Task) ReportRecords(r *volleyv1.RecordReport) {
 	if r.Index = t.Index; t.Count > 1 {
 		r.Tasks = t.Count
 	}
+	if len(r.GetDone()) > 0 && t.workSavedAt.Load() != 0 {
+		t.noteWorkSaved()
+	}
 	if t.Records != nil {
 		t.Records.ReportRecords(r)
 	}
@@ -154,6 +173,57 @@ func (t *Task) Sample() tasksample.Task {
 		sample.Reports = socketReports{socket, t.Spec.GetMetric().GetName()}
 	}
 	return sample
+}
+
+// CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.
+func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
+	if trouble := t.uploads.trouble(); trouble != "" {
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_OUTPUT_STORE, Detail: trouble}
+	}
+	if saving := t.saver.Load().Status(); saving != nil && saving.Trouble != 0 && (!t.HasStarted() || t.savesLast.Load()) {
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_CHECKPOINT_STORE, Detail: render.StoreTrouble(saving.Trouble)}
+	}
+	if !t.HasStarted() && t.job != nil {
+		return t.job.InputWait()
+	}
+	if p := t.permitWaits.Load().AwaitedPause(pauses); p != nil {
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_PAUSE, Limit: p.GetLimit(), Key: p.GetKey(), Until: p.GetUntil()}
+	}
+	return nil
+}
+
+// HasSeveralUpstreams reports whether its job makes requests under several limits.
+func (t *Task) HasSeveralUpstreams() bool { return t.Prepared != nil && len(t.Prepared.upstreams) > 1 }
+
+const (
+	// maxRepeatedWork is the most work that StopForPause throws away.
+	maxRepeatedWork = 30 * time.Second
+	// maxStoppedAttempt is the last attempt that it stops. Later ones wait, or a record that always runs into a pause would never end.
+	maxStoppedAttempt = 8
+)
+
+func (t *Task) noteWorkSaved() {
+	if t.job.crawlLimit != "" && t.Spec.GetCheckpoint() == nil {
+		t.workSavedAt.Store(int64(clock.Now()))
+	}
+}
+
+// StopForPause kills a task of a map that waits for a paused site, so that it is postponed, unless that would lose
+// much work or repeat a POST. It reports whether the task is ending for that. The agent calls it under its lock.
+func (t *Task) StopForPause(pauses *limit.Pauses) bool {
+	savedAt, waits := clock.Moment(t.workSavedAt.Load()), t.permitWaits.Load()
+	if savedAt == 0 || t.IsStopped() {
+		return t.stoppedFor.Load() != nil
+	}
+	pause := waits.AwaitedPause(pauses)
+	if !pauses.Postpones(pause) || t.Attempt > maxStoppedAttempt || clock.Since(savedAt) > maxRepeatedWork || waits.WroteSince(savedAt) {
+		return false
+	}
+	const reason = "a site has asked for a pause"
+	t.stoppedFor.Store(pause)
+	t.Stop(reason)
+	t.Kill(reason) // with a grace period, the program might report the broken request as the record's error
+	return true
 }
 
 // Stop asks the task to stop within the job's grace period. It does not block, and only the first call counts.

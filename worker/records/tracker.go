@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -48,6 +49,8 @@ type Task struct {
 	DataSet []byte `json:",omitempty"`
 	// Done are the offsets that earlier attempts have done.
 	Done []sharding.Run `json:",omitempty"`
+	// HeldBack are the offsets that this attempt leaves to a later one. They count as done here, and are never reported.
+	HeldBack []sharding.Run `json:",omitempty"`
 	// Retried: an earlier attempt may have reported errors, which a record without a row has to withdraw.
 	Retried bool `json:",omitempty"`
 	// Whole: it succeeds or fails as a whole, so reports have only rows until ReportAll.
@@ -73,10 +76,11 @@ type Failure struct {
 
 // Tracker is what became of the records of one task. It is safe for concurrent use.
 type Tracker struct {
-	task    Task
-	records sequence
-	report  func(*volleyv1.RecordReport)
-	outputs *outputQueue // nil: none are saved
+	task       Task
+	records    sequence
+	report     func(*volleyv1.RecordReport)
+	outputs    *outputQueue // nil: none are saved
+	hasDropped atomic.Bool
 
 	mu                 sync.Mutex
 	done, failed       bitSet
@@ -101,12 +105,22 @@ type Tracker struct {
 func NewTracker(task Task, path string, report func(*volleyv1.RecordReport)) *Tracker {
 	t := &Tracker{task: task, records: newSequence(task.Records), report: report, log: writeAhead{path: path}}
 	t.done, t.failed = newBitSet(t.Len()), newBitSet(t.Len())
-	for _, run := range task.Done {
+	for _, run := range slices.Concat(task.Done, task.HeldBack) {
 		for offset := run.First; offset < min(run.End(), t.Len()); offset++ {
 			t.markDone(offset)
 		}
 	}
 	return t
+}
+
+// HoldBack sets Task.HeldBack and Task.Whole. It must precede the first process and the first answer.
+func (t *Tracker) HoldBack(offsets *sharding.Set, whole bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.task.HeldBack, t.task.Whole = slices.Collect(offsets.Ranges()), whole
+	for offset := range offsets.All() {
+		t.markDone(offset)
+	}
 }
 
 // Task describes the task.
@@ -152,6 +166,9 @@ func (t *Tracker) Counts() (done, failed uint64) {
 	return t.numDone, t.numFailed
 }
 
+// HasDroppedRecords reports whether a row has added a record that was too large, and was left out.
+func (t *Tracker) HasDroppedRecords() bool { return t.hasDropped.Load() }
+
 // Failures returns the first few records that have failed, or all of a fused task.
 func (t *Tracker) Failures() []Failure {
 	t.AwaitOutputs()
@@ -171,6 +188,10 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 		}
 	}
 	if columns := t.task.GrowColumns; columns != nil {
+		if shorter := rows.DropLongRecords(row, columns); shorter != nil {
+			row = shorter
+			t.hasDropped.Store(true)
+		}
 		if _, err := rows.AddedRecords(row, columns); err != nil {
 			t.Fail(offset, "its row "+err.Error())
 			return
@@ -233,7 +254,9 @@ func (t *Tracker) ReportAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.reportsAll = true
-	t.unreported = append(t.unreported[:0], sharding.Run{Count: t.Len()})
+	all := sharding.NewSet(sharding.Run{Count: t.Len()})
+	all.Subtract(sharding.NewSet(t.task.HeldBack...))
+	t.unreported = slices.AppendSeq(t.unreported[:0], all.Ranges())
 	t.unwritten = append(t.unwritten[:0], t.unreported...)
 }
 

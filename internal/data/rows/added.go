@@ -37,15 +37,44 @@ func AddedRecords(row []byte, columns []string) ([]string, error) {
 	}
 	records := AppendElements([]string{}, list)
 	for n, element := range records {
-		if len(columns) == 1 && element[0] != '{' && element[0] != '[' {
-			key, _ := json.Marshal(columns[0]) // a text cannot fail
-			records[n] = "{" + string(key) + ":" + element + "}"
-		}
+		records[n] = asRecord(element, columns)
 		if err := checkAddedRecord(records[n], columns); err != nil {
 			return nil, fmt.Errorf("adds %.60s, which %w", element, err)
 		}
 	}
 	return records, nil
+}
+
+// asRecord turns a bare value into a record, if there is one column.
+func asRecord(element string, columns []string) string {
+	if len(columns) != 1 || element[0] == '{' || element[0] == '[' {
+		return element
+	}
+	key, _ := json.Marshal(columns[0]) // a text cannot fail
+	return "{" + string(key) + ":" + element + "}"
+}
+
+// DropLongRecords returns a row without the added records that are larger than MaxAddedRecord; nil: it has none.
+// Their size is up to the page that a crawler has read, so they are no mistake of the program.
+func DropLongRecords(row []byte, columns []string) []byte {
+	if len(row) < MaxAddedRecord/2 || !json.Valid(row) {
+		return nil
+	}
+	members, _ := AppendMembers(nil, string(row))
+	texts, dropped := make([]string, len(members)), 0
+	for n, m := range members {
+		if Unquote(m.Key) == AddKey && m.Value[0] == '[' {
+			all := AppendElements(nil, m.Value)
+			short := slices.DeleteFunc(all, func(element string) bool { return len(asRecord(element, columns)) > MaxAddedRecord })
+			dropped += len(all) - len(short)
+			m.Value = "[" + strings.Join(short, ",") + "]"
+		}
+		texts[n] = m.Key + ":" + m.Value
+	}
+	if dropped == 0 {
+		return nil
+	}
+	return []byte("{" + strings.Join(texts, ",") + "}")
 }
 
 func checkAddedRecord(record string, columns []string) error {

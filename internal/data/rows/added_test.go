@@ -60,3 +60,17 @@ func FuzzAddedRecords(f *testing.F) {
 		}
 	})
 }
+
+func TestDropLongRecords(t *testing.T) {
+	t.Parallel()
+	for row, want := range map[string]string{
+		`{"n": 1, "add": ["a", "LONG", {"url": "LONG"}, {"url": "b"}]}`: `{"n":1,"add":["a",{"url": "b"}]}`,
+		`{"text": "LONG", "add": ["a"]}`:                                "",
+		`{"add": "LONG"}`:                                               "",
+	} {
+		long := strings.ReplaceAll(row, "LONG", strings.Repeat("x", MaxAddedRecord-len(`{"url":""}`)+1))
+		if got := DropLongRecords([]byte(long), []string{"url"}); string(got) != want {
+			t.Errorf("%s: %.100s, want %s", row, got, want)
+		}
+	}
+}
