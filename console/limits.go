@@ -4,6 +4,7 @@ package console
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -19,6 +20,7 @@ type limitCard struct {
 	State  string
 	Modes  []string
 	Gauges []limitGauge
+	Paused []string
 }
 
 // limitGauge is a rate or the concurrency of a limit.
@@ -33,7 +35,7 @@ func readLimits(r *request) (*page, error) {
 	cards := make([]limitCard, len(limits))
 	for i, l := range limits {
 		l.Today = l.Today[:min(len(l.Today), limitUsageRows)]
-		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l)}
+		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l), render.PausedKeys(l, limitUsageRows, time.Now())}
 	}
 	return &page{Template: "limits.html", Title: r.T("Limits"), Data: newListPage(r, cards, limitsPerPage)}, err
 }

@@ -93,7 +93,7 @@ func (p *overviewPage) readJobs() error {
 			waiting = append(waiting, j)
 		} else {
 			p.Running = append(p.Running, j)
-			if j.GetCounts().GetRunnable() > 0 {
+			if j.GetCounts().GetRunnable() > 0 || len(j.GetWaits()) > 0 {
 				partlyWaiting = append(partlyWaiting, j)
 			}
 		}

@@ -256,6 +256,16 @@ func isTransient(err error) bool {
 	return isUnreachable(err)
 }
 
+// DialOwner connects to the coordinator of the process that has a state directory open. Unlike Open it starts
+// nothing and changes nothing: without such a process, it or the first call fails.
+func DialOwner(ctx context.Context, dir string) (*client.Client, error) {
+	ep, err := directory(dir).readEndpoint()
+	if err != nil {
+		return nil, err
+	}
+	return client.Dial(ctx, client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: -1})
+}
+
 // join connects to the coordinator of the owner. With attach it also runs a worker if the owner
 // has none.
 func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, error) {

@@ -161,7 +161,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		if now.Sub(quiet) < idleFor && now.Sub(still) < stuckFor {
 			continue
 		}
-		if len(unfinishedFlows(ctx, s)) > 0 {
+		if len(jobsAwaitingTime(ctx, s)) > 0 {
 			quiet, still = now, now
 			continue
 		}

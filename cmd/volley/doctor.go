@@ -7,14 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/doctor"
+	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 
@@ -31,7 +35,8 @@ files, certificate expiry, free space and sync latency. While the server is runn
 it skips what is being written. It always checks the machine's settings.
 
 With --coordinator, --context, VOLLEY_ADDR or a current context it checks the cluster:
-response times, leader, replication lag, missing nodes, clocks and versions.
+response times, leader, replication lag, missing nodes, clocks, versions, and tasks
+that wait for a store, a disk or a paused site.
 
 Without any of these it checks .volley here or above.
 
@@ -78,6 +83,7 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(imageProbeDir(data)))...)
 	for _, dir := range data {
 		report = append(report, doctor.Directory(ctx, dir)...)
+		report = append(report, checkLocalWaits(ctx, dir)...)
 	}
 	if o.Addr != "" {
 		o.RetryFor = -1
@@ -121,7 +127,27 @@ func checkCluster(ctx context.Context, o client.Options) doctor.Report {
 	if r, err := c.Coordinators(ctx); err == nil && len(r.GetCoordinators()) > 0 {
 		report = append(report, doctor.Coordinators(r.GetCoordinators(), version())...)
 	}
-	return report
+	return append(report, checkWaits(ctx, c)...)
+}
+
+// checkLocalWaits is checkWaits for a .volley in which a command is running.
+func checkLocalWaits(ctx context.Context, dir string) doctor.Report {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // that command may be suspended
+	defer cancel()
+	c, err := embedded.DialOwner(ctx, dir)
+	if err != nil {
+		return nil // nothing runs there
+	}
+	defer func() { _ = c.Close() }() // nothing was written
+	return checkWaits(ctx, c)
+}
+
+// checkWaits lists pending jobs apart: there may be very many, and few have postponed tasks.
+func checkWaits(ctx context.Context, c *client.Client) doctor.Report {
+	list := func(states ...volleyv1.JobState) iter.Seq2[*volleyv1.Job, error] {
+		return c.List(ctx, &volleyv1.ListJobsRequest{States: states, PageSize: 1000})
+	}
+	return doctor.Waits(time.Now(), list(volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_STARTING), list(volleyv1.JobState_JOB_STATE_PENDING))
 }
 
 func printDoctorReport(a *app, report doctor.Report, format render.Format) error {

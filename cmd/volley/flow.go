@@ -173,10 +173,11 @@ func followFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOp
 	})
 }
 
-// unfinishedFlows returns the flows that need a process, although no task may run: they wait for a time or an event.
-func unfinishedFlows(ctx context.Context, s *session) (ids []string) {
+// jobsAwaitingTime returns the jobs that need a process, although no task may run: flows, which wait for a time or an
+// event, and jobs that wait for the end of a pause.
+func jobsAwaitingTime(ctx context.Context, s *session) (ids []string) {
 	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{States: unfinishedStates}) {
-		if err == nil && j.GetFlow() {
+		if err == nil && (j.GetFlow() || slices.ContainsFunc(j.GetWaits(), func(w *volleyv1.Wait) bool { return w.GetUntil() > 0 })) {
 			ids = append(ids, j.GetId())
 		}
 	}

@@ -37,7 +37,7 @@ func handOverJobs(ctx context.Context, a *app, s *session, n sessionOptions, err
 		}
 	})
 	others := otherActiveJobs(context.WithoutCancel(ctx), s, own)
-	flows := slices.DeleteFunc(unfinishedFlows(context.WithoutCancel(ctx), s), func(id string) bool { return slices.Contains(own, id) })
+	flows := slices.DeleteFunc(jobsAwaitingTime(context.WithoutCancel(ctx), s), func(id string) bool { return slices.Contains(own, id) })
 	switch {
 	case (goOn || len(flows) > 0) && os.Getpid() != 1:
 		dir := s.embedded.Dir()

@@ -27,6 +27,7 @@ next permit, who waits for or holds permits, and today's usage per user and job.
 
   refusals  responses in which the server reported too many requests (429, 503).
             The last one is quoted. The server can also ask for a pause.
+  paused    the sites, or other keys, that have asked for a pause: until when, and why.
   late      permits that were used after their validity. Each window has room for
             a few.
   pace      the current fraction of the rates: lower after refusals, or what an
@@ -116,6 +117,10 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 	text := strings.TrimLeft(b.String(), "\n")
 	if reason := l.GetLastRefusal().GetReason(); reason != "" { // the table would cut it
 		text += "\nlast refusal: " + render.Clean(reason) + "\n"
+	}
+	const mostPausedKeys = 30
+	if lines := render.PausedKeys(l, mostPausedKeys, now); len(lines) > 0 {
+		text += "\npaused\n  " + strings.Join(lines, "\n  ") + "\n"
 	}
 	if len(l.GetClients()) > 0 {
 		b.Reset()

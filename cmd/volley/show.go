@@ -403,7 +403,7 @@ func savedText(s *volleyv1.Saving, now time.Time) string {
 	case s.Trouble == volleyv1.StoreTrouble_STORE_TROUBLE_AWAY:
 		return text + "; the store is unreachable, retrying"
 	case s.Trouble != 0:
-		return fmt.Sprintf("%s; the store refuses to save more: %s; the log of the worker has its answer", text, troubleText(s.Trouble))
+		return fmt.Sprintf("%s; the store refuses to save more: %s; the log of the worker has its answer", text, render.StoreTrouble(s.Trouble))
 	case s.UnsavedBytes == 0:
 		return text
 	case s.NeedMs == nil:
@@ -411,21 +411,6 @@ func savedText(s *volleyv1.Saving, now time.Time) string {
 	}
 	return fmt.Sprintf("%s; to send the other %s takes %s, of the %s after a Spot notice", text, render.Bytes(s.UnsavedBytes),
 		render.Duration(time.Duration(s.GetNeedMs())*time.Millisecond), render.Duration(spotNotice))
-}
-
-func troubleText(t volleyv1.StoreTrouble) string {
-	switch t {
-	case volleyv1.StoreTrouble_STORE_TROUBLE_DENIED:
-		return "access denied"
-	case volleyv1.StoreTrouble_STORE_TROUBLE_NO_BUCKET:
-		return "no such bucket"
-	case volleyv1.StoreTrouble_STORE_TROUBLE_FULL:
-		return "no room left"
-	case volleyv1.StoreTrouble_STORE_TROUBLE_UNSUPPORTED:
-		return "unsupported operation"
-	default:
-		return render.Enum(t) // a value from a newer version
-	}
 }
 
 // reusedFromText names the task whose result was reused.

@@ -22,6 +22,7 @@ func newWhyCommand(a *app) *cobra.Command {
 		Short: "Explain why a job waits or failed",
 		Long: `Explain why a job or task is waiting and what would change that, or how it failed.
 A chain of dependencies or steps is followed to what really runs, waits or has failed.
+Tasks on a worker may wait too: for a store, a full disk or a paused site.
 
 For a job that waits for room it estimates the next start, if enough is known of
 how long tasks take. JSON and YAML also have the use of the job's user and group,

@@ -156,7 +156,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		}
 		f.checkLimitStall(ctx, job, now)
 		curves := f.curves.get(ctx, f.Client, job, time.Now())
-		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
+		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation, explainTaskWaits(job, now))}, now)
 	}
 }
 
@@ -185,6 +185,7 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 		if wait := step.GetJob().GetImageWait(); wait != nil {
 			step.Reason = render.ImageWait(wait, now)
 		}
+		step.Reason = cmp.Or(render.Waits(step.GetJob().GetWaits(), now), step.GetReason())
 	}
 	if f.steps == nil || len(f.steps) > 0 { // the next step may be about to start
 		pause = frameInterval
@@ -361,7 +362,7 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 	if f.OnlyNode {
 		after = frameInterval // there is nobody to wait for
 	}
-	if job.GetImageWait() != nil {
+	if job.GetImageWait() != nil || len(job.GetWaits()) > 0 {
 		f.wait = waitTracker{} // the views show that themselves
 		return nil
 	}
@@ -384,6 +385,19 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 	return nil
 }
 
+// explainTaskWaits describes the main one of Job.waits; nil: there is none.
+func explainTaskWaits(job *volleyv1.Job, now time.Time) *volleyv1.ExplainJobResponse {
+	waits := job.GetWaits()
+	if len(waits) == 0 {
+		return nil
+	}
+	reason := "job " + job.GetId() + ": " + render.Waits(waits[:1], now)
+	return &volleyv1.ExplainJobResponse{Tier: render.WaitTier(waits[0]), Reason: reason, Remedy: render.WaitRemedy(waits[0])}
+}
+
+// isForSite reports whether a wait is for one key of a limit, of which explainTaskWaits says all.
+func isForSite(w *volleyv1.Wait) bool { return w.GetKey() != "" }
+
 // checkLimitStall asks whether running tasks are held up by a limit: a budget that is spent until
 // midnight makes any estimate wrong.
 func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now time.Time) {
@@ -393,7 +407,7 @@ func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now t
 	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	f.stall.explanation = nil
-	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT {
+	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) {
 		f.stall.explanation, f.stall.every = e, stallCheckAfter
 	}
 }
