@@ -113,6 +113,9 @@ func (ap *arrayPrefetcher) topUp(holder *state.Lease, w *state.Worker) {
 	if len(queued) == 0 && s.Job(holder.Job).Ready() > 0 || len(queued) > maxQueuedArrays/2 || !ap.endsWithin(holder, ap.targetUS/2) {
 		return
 	}
+	if yieldsToPermanent(ap.pf.reservations, ap.pf.deviceRules, holder) {
+		return
+	}
 	last, work, tasks := holder, ap.workOf(holder), uint64(0)
 	for _, l := range queued {
 		last, work, tasks = l, work+ap.workOf(l), tasks+l.Remaining()

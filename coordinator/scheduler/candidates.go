@@ -27,7 +27,7 @@ type candidate struct {
 const maxDistanceChecks = 256
 
 // pickCandidates picks the workers for a group. It prefers, in this order: the zone with the
-// least room that holds the whole group; few workers, if nodes may share them; devices near
+// least room that holds the whole group; permanent workers; few workers, if nodes may share them; devices near
 // each other; and the fullest workers, to keep room for large jobs (the emptiest, if the job
 // is to be spread).
 func pickCandidates(j *state.Job, p *nodeGroup, candidates []candidate, taken map[uint32]*state.Room) []candidate {
@@ -72,7 +72,7 @@ func sortCandidates(j *state.Job, p *nodeGroup, candidates []candidate, taken ma
 		if spread {
 			free = -free
 		}
-		return cmp.Or(b2i(a.lastResort)-b2i(b.lastResort), cmp.Compare(rank[a.w.Zone()], rank[b.w.Zone()]),
+		return cmp.Or(b2i(a.lastResort)-b2i(b.lastResort), cmp.Compare(rank[a.w.Zone()], rank[b.w.Zone()]), comparePermanentFirst(a.w, b.w),
 			cmp.Compare(min(b.n, want), min(a.n, want)), cmp.Compare(a.deviceDistance, b.deviceDistance), free, cmp.Compare(a.w.Num, b.w.Num))
 	})
 }

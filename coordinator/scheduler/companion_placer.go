@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -73,12 +74,13 @@ func tableWrittenBy(s *state.State, c *state.Job) string {
 	return ""
 }
 
-// leastLoadedWorker returns nil if no worker may run the companion.
+// leastLoadedWorker prefers permanent workers. It returns nil if no worker may run the companion.
 func (load companionLoad) leastLoadedWorker(s *state.State, c *state.Job) (best *state.Worker, bestPool string) {
 	var fewest int64
 	for _, w := range s.Workers() {
 		n := load[companionsOn{w.Num, c.Spec.GetCompanion().GetKind()}]
-		if w.Status != state.NodeReady || n >= max(leastCompanions, w.Capacity.CPUMilli/1000) || best != nil && n >= fewest || !c.Place.Matches(w) {
+		isBetter := best == nil || cmp.Or(comparePermanentFirst(w, best), cmp.Compare(n, fewest)) < 0
+		if w.Status != state.NodeReady || n >= max(leastCompanions, w.Capacity.CPUMilli/1000) || !isBetter || !c.Place.Matches(w) {
 			continue
 		}
 		if pool, ok := s.Pools().FirstPoolOn(c, w); ok {

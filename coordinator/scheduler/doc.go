@@ -24,7 +24,8 @@
 // A class that may have room is offered the fullest workers first, so that empty
 // ones stay for large tasks, or the emptiest if its jobs are to be spread.
 // Workers with devices are kept for tasks with devices, see
-// state.KeepsOffDevices.
+// state.KeepsOffDevices. Within a pool, workers that were launched for waiting work get only what the permanent
+// ones have no room for, so that they become idle and end.
 //
 // # How much a lease holds
 //

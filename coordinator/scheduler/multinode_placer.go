@@ -28,6 +28,8 @@ type multiNodePlacer struct {
 	keepsQuotas bool
 	// avoid has the workers that are used only as a last resort, see Scheduler.Avoid.
 	avoid map[uint32]bool
+	// onlyPermanent leaves out the launched workers, and those to avoid.
+	onlyPermanent bool
 	// searchesGivenUp counts the searches that were cut off, see maxMultiNodeSteps.
 	searchesGivenUp uint64
 
@@ -88,7 +90,21 @@ func (pl *multiNodePlacer) placeInPool(j *state.Job) *journalv1.GangGrant {
 	return op
 }
 
+// placeNodes takes launched workers only if the permanent ones cannot hold all n nodes. The search among these
+// leaves half of the steps for that among all.
 func (pl *multiNodePlacer) placeNodes(j *state.Job, n uint32) *journalv1.GangGrant {
+	if pl.s.MixesLaunchedWorkers() && pl.searchSteps < maxMultiNodeSteps/2 {
+		pl.onlyPermanent = true
+		op := pl.findGrant(j, n)
+		pl.onlyPermanent, pl.searchSteps = false, min(pl.searchSteps, maxMultiNodeSteps/2)
+		if op != nil {
+			return op
+		}
+	}
+	return pl.findGrant(j, n)
+}
+
+func (pl *multiNodePlacer) findGrant(j *state.Job, n uint32) *journalv1.GangGrant {
 	// Room is counted by shape, but allocated rank by rank. If the two disagree for a worker, as
 	// with odd shares of devices, try again without it.
 	var not []uint32
@@ -245,6 +261,9 @@ func (pl *multiNodePlacer) nodesFittingOn(j *state.Job, w *state.Worker, p *node
 
 // mayHostGroup reports whether nodes of the group may run on the worker, room aside.
 func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
+	if pl.onlyPermanent && (w.IsLaunched() || pl.avoid[w.Num]) {
+		return false
+	}
 	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && !keepsRoom(pl.s, w) && pl.suitsGroup(j, w, p) &&
 		(!pl.keepsQuotas || pl.reservations.quotas.allowsShapeOn(j, p.shape, w))
 }
@@ -262,7 +281,7 @@ type nodeGroupKey struct {
 }
 
 // groupKeepsOffDevices reports whether a group without GPUs must stay off workers with GPUs,
-// because the other workers could hold all of it.
+// because the other workers could hold all of it. Launched ones count as in state.KeepsOffDevices.
 func (pl *multiNodePlacer) groupKeepsOffDevices(j *state.Job, p *nodeGroup) bool {
 	if p.shape.GPU > 0 || pl.s.Queue(j.Spec.GetQueue()).GetCpuOnGpuNodes() {
 		return false
@@ -272,22 +291,29 @@ func (pl *multiNodePlacer) groupKeepsOffDevices(j *state.Job, p *nodeGroup) bool
 	if known {
 		return off
 	}
-	could := uint64(0)
-	for _, w := range pl.s.Workers() {
-		if pl.workerVisits++; w.Status != state.NodeReady || w.HasDevices() || !j.Place.Matches(w) {
-			continue
-		}
-		whole := w.EmptyRoom()
-		if could += p.countFitting(&whole); could >= uint64(key.nodes) {
-			break
-		}
-	}
+	onlyPermanent := pl.s.MixesLaunchedWorkers() && pl.couldHoldGroup(j, p, (*state.Worker).IsLaunched)
+	off = pl.couldHoldGroup(j, p, func(w *state.Worker) bool { return w.HasDevices() || onlyPermanent && w.IsLaunched() })
 	if pl.groupsOffDevices == nil {
 		pl.groupsOffDevices = map[nodeGroupKey]bool{}
 	}
-	off = could >= uint64(key.nodes)
 	pl.groupsOffDevices[key] = off
 	return off
+}
+
+// couldHoldGroup reports whether the ready workers that are not left out would hold all of a group if they were empty.
+func (pl *multiNodePlacer) couldHoldGroup(j *state.Job, p *nodeGroup, isLeftOut func(*state.Worker) bool) bool {
+	could := uint64(0)
+	for _, w := range pl.s.Workers() {
+		pl.workerVisits++
+		if w.Status == state.NodeReady && !isLeftOut(w) && j.Place.Matches(w) {
+			whole := w.EmptyRoom()
+			could += p.countFitting(&whole)
+		}
+		if could >= uint64(len(p.numbers)) {
+			return true
+		}
+	}
+	return false
 }
 
 // roomFunc returns a worker's room at some time, and the results of backfillRoom for it.

@@ -183,7 +183,7 @@ func (pf *prefetcher) topUp(w *state.Worker) {
 func (pf *prefetcher) queueJobs(w *state.Worker, holders []*state.Lease, most int) {
 	s, first := pf.s, holders[0]
 	classes, waiting := pf.findFollowers(first, w)
-	if len(classes) == 0 {
+	if len(classes) == 0 || yieldsToPermanent(pf.reservations, pf.deviceRules, first) {
 		return
 	}
 	if slices.MinFunc(classes, compareClasses).Jobs()[0] > pf.lastJobInTurn(first, w) { // then only a slot that was just won gets a backlog

@@ -21,7 +21,7 @@ type round struct {
 	s        *state.State
 	reserved *reservations
 	emit     Emit
-	// dirty are the workers that may have gained room, by number. all: they are all ready workers.
+	// dirty are the workers that may have gained room, the permanent ones first. all: they are all ready workers.
 	dirty []uint32
 	all   bool
 	// fair gives the turns if several owners wait; nil: at most one does.
@@ -292,10 +292,18 @@ func (r *round) grantWhereRoom(c *state.Class) {
 	kept := r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place)
 	r.skipSuspect = true
 	if r.spreading = c.Place.Spread; r.spreading {
-		// Grant a few tasks to each worker until none has room.
+		// Grant a few tasks to each worker until none has room; to launched ones only once the others are full.
 		for before := -1; before != r.decisions && r.hasWork(c) && !r.isTurnOver(); {
 			before = r.decisions
-			r.s.EachWithRoom(c.Key.Shape, true, kept, more)
+			permanentHadRoom := false
+			r.s.EachWithRoom(c.Key.Shape, true, kept, func(w *state.Worker) bool {
+				if w.IsLaunched() {
+					return !permanentHadRoom && more(w)
+				}
+				goesOn := more(w)
+				permanentHadRoom = r.decisions > before
+				return goesOn
+			})
 		}
 		r.spreading = false
 	} else {
@@ -433,7 +441,7 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	if fit > 0 {
 		give = max(give, min(fit, j.Ready()))
 	}
-	if give == 0 || fit == 0 && r.hasOlderClaim(w) { // the second is dear, so it comes last
+	if give == 0 || fit == 0 && (r.hasOlderClaim(w) || yieldsToPermanent(r.reserved, &r.p.deviceRules, lease)) { // the second is dear, so it comes last
 		return false
 	}
 	op := &journalv1.Grant{Parallel: uint32(min(parallel, math.MaxUint32))}

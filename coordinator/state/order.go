@@ -7,7 +7,7 @@ import "math/bits"
 // The scheduler asks for workers in the order of their free room, and there may be 10,000 of them.
 // So they are kept in buckets that are a quarter of a power of two wide, and by number within a
 // bucket. Workers with and without GPUs have separate orders by CPU; those with GPUs are also
-// ordered by idle devices and by free shares.
+// ordered by idle devices and by free shares. Each order exists twice: for permanent workers, and for launched ones.
 
 // The orders of freeOrder.
 const (
@@ -16,7 +16,9 @@ const (
 	byWhole           // with devices, by idle devices
 	byPart            // with devices, by thousandths of devices
 	bySuspect         // with devices of which some are suspect, by thousandths of all
-	orders
+	// ofLaunched is added to one of the above for the workers that a pool has launched.
+	ofLaunched
+	orders = 2 * ofLaunched
 )
 
 const buckets = 256

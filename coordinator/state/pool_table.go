@@ -124,7 +124,7 @@ func (t *PoolTable) Choices(j *Job) []string {
 	pools, known := t.choices[key]
 	if !known {
 		// See State.KeepsOffDevices.
-		if j.Shape.GPU == 0 && j.multiNode == nil && !t.queues[key.queue].GetCpuOnGpuNodes() {
+		if j.Shape.GPU == 0 && j.multiNode == nil && !t.queues[key.queue].GetCpuOnGpuNodes() && t.workers.keepsOffDevices(j.Shape, &j.Place) {
 			pools = t.poolsWithNodeFor(j, true)
 		}
 		if len(pools) == 0 {

@@ -1057,26 +1057,25 @@ func (s *State) WorkerChanges() uint64 { return s.workers.free.changes }
 // EachWithRoom calls f with the ready workers that may have room for a task of the shape, until f
 // returns false: the fullest first, or with spread the emptiest. f may change the state; a worker
 // that has less room afterwards is visited again with spread, and not without. For a task without
-// GPUs, workers with GPUs come last, or with kept not at all.
+// GPUs, workers with GPUs come last, or with kept not at all. All permanent workers come before the launched ones.
 func (s *State) EachWithRoom(shape Shape, spread, kept bool, f func(*Worker) bool) {
-	switch {
-	case shape.GPU > 0 && shape.whole():
-		s.workers.eachWorker(byWhole, wholeDeviceScale*shape.GPU, spread, f)
-		return
-	case shape.GPU > 0:
-		s.workers.eachWorker(byPart, shape.GPU*int64(shape.Share), spread, f)
-		return
+	if s.workers.eachWithRoom(0, shape, spread, kept, f) {
+		s.workers.eachWithRoom(ofLaunched, shape, spread, kept, f)
 	}
-	if s.workers.eachWorker(readyPlain, shape.CPUMilli, spread, f) && !kept {
-		s.workers.eachWorker(readyGPU, shape.CPUMilli, spread, f)
-	}
+}
+
+// MixesLaunchedWorkers reports whether both permanent and launched workers are ready, see Worker.IsLaunched.
+func (s *State) MixesLaunchedWorkers() bool {
+	permanent := s.workers.free.ready[readyPlain] + s.workers.free.ready[readyGPU]
+	return permanent > 0 && permanent < s.workers.ready
 }
 
 // EachSuspect is EachWithRoom for workers that may have room on suspect devices, which EachWithRoom
 // does not count.
 func (s *State) EachSuspect(shape Shape, spread bool, f func(*Worker) bool) {
-	if shape.GPU > 0 {
-		s.workers.eachWorker(bySuspect, shape.GPU*int64(shape.Share), spread, f)
+	least := shape.GPU * int64(shape.Share)
+	if shape.GPU > 0 && s.workers.eachWorker(bySuspect, least, spread, f) {
+		s.workers.eachWorker(ofLaunched+bySuspect, least, spread, f)
 	}
 }
 
@@ -1087,21 +1086,10 @@ func (s *State) KeptForDevices(w *Worker, queue string, shape Shape, place *Plac
 }
 
 // KeepsOffDevices reports whether tasks without GPUs must stay off all workers with GPUs: a ready
-// worker without GPUs could hold the task, and the queue does not allow otherwise. It scans the
-// workers until it finds one.
+// worker without GPUs could hold the task, and the queue does not allow otherwise. A launched worker counts only
+// if no permanent one could hold the task: else it would never become idle. It scans the workers until it finds one.
 func (s *State) KeepsOffDevices(queue string, shape Shape, place *Place) bool {
-	if s.workers.free.ready[readyPlain] == 0 || s.Queue(queue).GetCpuOnGpuNodes() {
-		return false
-	}
-	for _, w := range s.workers.listed {
-		if w.Status != NodeReady || w.HasDevices() || !place.Matches(w) {
-			continue
-		}
-		if whole := w.EmptyRoom(); whole.Fits(shape) > 0 {
-			return true
-		}
-	}
-	return false
+	return !s.Queue(queue).GetCpuOnGpuNodes() && s.workers.keepsOffDevices(shape, place)
 }
 
 // StaysFor reports whether the worker's machine stays for at least ms more milliseconds. It is

@@ -80,6 +80,9 @@ func (w *Worker) Name() string { return w.Hello.GetName() }
 // Pool of the node; empty: none.
 func (w *Worker) Pool() string { return w.Hello.GetPool() }
 
+// IsLaunched reports whether a pool has started the machine, and ends it when it is idle. Other workers are permanent.
+func (w *Worker) IsLaunched() bool { return w.Hello.GetLaunchId() != "" }
+
 // Zone of the node, as its operator states it, or else its cloud; empty: none.
 func (w *Worker) Zone() string { return cmp.Or(w.Hello.GetZone(), w.Machine().GetZone()) }
 
@@ -234,12 +237,13 @@ func (w *Worker) buckets() (want [orders]uint8) {
 	if w.Status != NodeReady {
 		return want
 	}
+	in := want[b2i(w.IsLaunched())*ofLaunched:]
 	cpu := bucketOf(w.Capacity.CPUMilli - w.Used.CPUMilli)
 	if !w.HasDevices() {
-		want[readyPlain] = cpu
+		in[readyPlain] = cpu
 		return want
 	}
-	want[readyGPU] = cpu
+	in[readyGPU] = cpu
 	whole, milli := -w.unnamedDevices, -w.unnamedDevices*WholeDevice
 	suspect := int64(0)
 	for i := range w.freeDevices {
@@ -251,9 +255,9 @@ func (w *Worker) buckets() (want [orders]uint8) {
 			whole += int64(d.milli / WholeDevice)
 		}
 	}
-	want[byWhole], want[byPart] = bucketOf(wholeDeviceScale*whole), bucketOf(milli)
+	in[byWhole], in[byPart] = bucketOf(wholeDeviceScale*whole), bucketOf(milli)
 	if suspect > 0 {
-		want[bySuspect] = bucketOf(milli + suspect)
+		in[bySuspect] = bucketOf(milli + suspect)
 	}
 	return want
 }

@@ -122,7 +122,32 @@ func (t *workerTable) autoCordon(w *Worker, i int) {
 	d.Auto = (out+1)*100 <= all*autoCordonPercent
 }
 
+// keepsOffDevices is State.KeepsOffDevices for a queue that does not say otherwise.
+func (t *workerTable) keepsOffDevices(shape Shape, place *Place) bool {
+	couldHold := func(k int) bool {
+		return !t.eachWorker(k, 0, false, func(w *Worker) bool {
+			whole := w.EmptyRoom()
+			return !place.Matches(w) || whole.Fits(shape) == 0
+		})
+	}
+	return couldHold(readyPlain) || couldHold(ofLaunched+readyPlain) && !couldHold(readyGPU)
+}
+
+// eachWithRoom is State.EachWithRoom for the orders from base on: 0 or ofLaunched. It returns false if f has.
+func (t *workerTable) eachWithRoom(base int, shape Shape, spread, kept bool, f func(*Worker) bool) bool {
+	switch {
+	case shape.GPU > 0 && shape.whole():
+		return t.eachWorker(base+byWhole, wholeDeviceScale*shape.GPU, spread, f)
+	case shape.GPU > 0:
+		return t.eachWorker(base+byPart, shape.GPU*int64(shape.Share), spread, f)
+	}
+	return t.eachWorker(base+readyPlain, shape.CPUMilli, spread, f) && (kept || t.eachWorker(base+readyGPU, shape.CPUMilli, spread, f))
+}
+
 func (t *workerTable) eachWorker(k int, least int64, spread bool, f func(*Worker) bool) bool {
+	if t.free.ready[k] == 0 {
+		return true
+	}
 	first := int(bucketOf(least))
 	if spread {
 		for b := buckets - 1; b >= first; b-- {
