@@ -14,10 +14,14 @@ func TestFlowsOfOthers(t *testing.T) {
 	l := newLab(t)
 	id := l.owner.submit(&volleyv1.JobSpec{Name: "f", Flow: &volleyv1.Flow{Steps: []*volleyv1.FlowStep{
 		{Name: "a", After: "event.go and event." + canary, Spec: &volleyv1.JobSpec{Name: "f.a", Run: canary}},
+		{Name: canary, After: "a", Spec: &volleyv1.JobSpec{Name: "f." + canary, Run: "true"}},
 	}}})
 	for _, c := range l.everybody() {
 		service := volleyv1.NewFlowServiceClient(c.conn)
-		shown, _ := service.GetFlow(limit(t), &volleyv1.GetFlowRequest{JobId: id})
+		shown, err := service.GetFlow(limit(t), &volleyv1.GetFlowRequest{JobId: id})
+		if steps := shown.GetSteps(); len(steps) != 2 || steps[0].GetState() != volleyv1.StepState_STEP_STATE_WAITING {
+			t.Errorf("%s sees the steps %v: %v", c, steps, err)
+		}
 		explained, _ := c.jobs().ExplainJob(limit(t), &volleyv1.ExplainJobRequest{JobId: id})
 		described, _ := c.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{id}, WithSpec: true})
 		for _, response := range []fmt.Stringer{shown, explained, described} {

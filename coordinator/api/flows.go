@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -33,11 +34,14 @@ func (s *flowService) viewFlow(ctx context.Context, need request.Access, id stri
 
 // GetFlow implements FlowService.
 func (s *flowService) GetFlow(ctx context.Context, req *volleyv1.GetFlowRequest) (*volleyv1.GetFlowResponse, error) {
-	view, _, err := s.viewFlow(ctx, request.ReadJob, req.GetJobId())
+	view, _, err := s.viewFlow(ctx, request.SeeJob, req.GetJobId())
 	if err != nil {
 		return nil, err
 	}
 	out, err := view.Describe()
+	if out.GetJob().GetHidden() {
+		out = redactFlow(out)
+	}
 	return out, request.ToStatus(err)
 }
 
@@ -52,4 +56,21 @@ func (s *flowService) SendFlowEvent(ctx context.Context, req *volleyv1.SendFlowE
 		_, err = s.engine.Do(ctx, entry)
 	}
 	return &volleyv1.SendFlowEventResponse{JobId: id}, request.ToStatus(err)
+}
+
+// redactFlow returns what everybody may see of a flow: the state of each step, and its job, which viewFlow has
+// redacted. A step without a job is named by its number. Conditions and reasons may quote results.
+func redactFlow(flow *volleyv1.GetFlowResponse) *volleyv1.GetFlowResponse {
+	out := &volleyv1.GetFlowResponse{Job: flow.GetJob()}
+	for i, s := range flow.GetSteps() {
+		public := &volleyv1.StepStatus{
+			Name: fmt.Sprintf("(step %d)", i+1), State: s.GetState(), Job: s.GetJob(), Kept: s.GetKept(), Tolerated: s.GetTolerated(),
+			StartedAt: s.GetStartedAt(), StoppedAt: s.GetStoppedAt(),
+		}
+		if s.GetJob() != nil {
+			public.Name = s.GetName()
+		}
+		out.Steps = append(out.Steps, public)
+	}
+	return out
 }
