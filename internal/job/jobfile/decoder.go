@@ -72,6 +72,10 @@ func requireKeys[T any](d *decoder, n *node, path string, fields []field[T], key
 
 func (d *decoder) reportUnknownKey(key *node, path string, keys []string) {
 	d.unknownKeys++
+	if d.unknownKeys > maxExplained {
+		d.errorf(key, keyPath(path, key.text), "", "unknown key %q", clip(key.text, 60))
+		return
+	}
 	hint := "valid keys: " + strings.Join(keys, ", ")
 	if other := foreignKeyHint(key.text, path); other != "" { // before spelling: matrix is not a typo for metric
 		hint = other

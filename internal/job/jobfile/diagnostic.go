@@ -76,6 +76,9 @@ type Error struct {
 // helps, and a table of a million wrong rows must not fill a terminal.
 const maxShown = 20
 
+// maxExplained is after how many errors no more time is spent on finding likely words, or places within a script.
+const maxExplained = 2 * maxShown
+
 // Error returns all diagnostics as plain text.
 func (e *Error) Error() string { return e.Format(false) }
 

@@ -84,7 +84,7 @@ func checkFlowKeys(d *decoder, root *node) {
 	case steps.val.kind != kindMap:
 		d.errorf(steps.key, "steps", example, "steps must be a mapping of names to steps, not %s", steps.val.describe())
 	case count > flow.MaxSteps:
-		d.errorf(steps.key, "steps", "one step can be an array or a map of any size", "there are %d steps; the maximum is %d", count, flow.MaxSteps)
+		d.errorf(steps.key, "steps", tooManyStepsHint, "there are %d steps; the maximum is %d", count, flow.MaxSteps)
 		return
 	}
 	for _, e := range steps.val.entries {

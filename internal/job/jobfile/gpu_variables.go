@@ -27,15 +27,16 @@ func checkGPUVariables(r *report, spec *volleyv1.JobSpec, root *node) {
 			res = spec.GetResources()
 		}
 		anyByNumber = anyByNumber || byNumber(res)
+		written := groupNodes[i].get("env").entriesByKey()
 		for _, v := range g.GetEnv() {
-			if e := groupNodes[i].get("env").entry(v.GetName()); e != nil {
+			if e := written[v.GetName()]; e != nil {
 				checkGPUVariable(r, v, e.key, keyPath(indexPath("multiNode.groups", i)+".env", v.GetName()), byNumber(res))
 			}
 		}
 	}
-	passed := listItems(root.get("passEnv"))
+	passed, written := listItems(root.get("passEnv")), root.get("env").entriesByKey()
 	for _, v := range spec.GetEnv() {
-		if e := root.get("env").entry(v.GetName()); e != nil {
+		if e := written[v.GetName()]; e != nil {
 			checkGPUVariable(r, v, e.key, keyPath("env", v.GetName()), anyByNumber)
 		} else if i := slices.IndexFunc(passed, func(n *node) bool { return n.text == v.GetName() }); i >= 0 {
 			checkGPUVariable(r, v, passed[i], indexPath("passEnv", i), anyByNumber)

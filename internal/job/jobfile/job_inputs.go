@@ -58,6 +58,9 @@ func readPathInTask(d *decoder, n *node, at string) string {
 // isJobInput tells `{job: NAME, …}` from the paths in `inputs`.
 func isJobInput(item *node) bool { return item.kind == kindMap }
 
+// maxDependencies is what a coordinator accepts.
+const maxDependencies = 64
+
 // readJobInputs reads the jobs in `inputs`, makes the spec depend on them, and defers it.
 func readJobInputs(d *decoder, spec *volleyv1.JobSpec, root *node) {
 	written := len(listItems(root.get("dependsOn")))
@@ -71,6 +74,9 @@ func readJobInputs(d *decoder, spec *volleyv1.JobSpec, root *node) {
 		switch {
 		case item.get("job") == nil:
 			continue
+		case len(spec.GetDependsOn()) > maxDependencies:
+			d.errorf(item, at, "make those jobs the tasks of one array or sweep", "a job may depend on at most %d jobs", maxDependencies)
+			return
 		case root.get("workdir") != nil:
 			d.errorf(item, at, "remove `workdir`, or give that job `outputs.to` and depend on it", "%s: the outputs of a job go into a task's own directory, and with `workdir` it has none", at)
 		case slices.ContainsFunc(spec.GetDependsOn(), pairsTasks):

@@ -89,6 +89,18 @@ func (n *node) entry(key string) *entry {
 	return nil
 }
 
+// entriesByKey is for looking up many keys of a mapping, which may be nil.
+func (n *node) entriesByKey() map[string]*entry {
+	if n == nil {
+		return nil
+	}
+	byKey := make(map[string]*entry, len(n.entries))
+	for i, e := range n.entries {
+		byKey[e.key.text] = &n.entries[i]
+	}
+	return byKey
+}
+
 // set replaces or adds the value of a key in a mapping. A new key has the position of its value.
 func (n *node) set(key string, val *node) {
 	if e := n.entry(key); e != nil {
@@ -164,11 +176,11 @@ func (n *node) position(i int) (line, col int) {
 		line, col = line+1, 1
 	case stylePlain:
 	}
-	rs := []rune(n.src.line(line))
+	rs := n.src.runes(line)
 	next := func() {
 		if col > len(rs) {
 			line, col = line+1, 1
-			rs = []rune(n.src.line(line))
+			rs = n.src.runes(line)
 			return
 		}
 		col++

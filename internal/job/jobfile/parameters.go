@@ -128,9 +128,10 @@ func copyProgram(n *node, command []string, run string, env []*volleyv1.EnvVar) 
 	if script := n.get("run"); script != nil {
 		script.text = run
 	}
+	written := n.get("env").entriesByKey()
 	for _, v := range env {
-		if value := n.get("env").get(v.GetName()); value != nil {
-			value.text = v.GetValue()
+		if e := written[v.GetName()]; e != nil {
+			e.val.text = v.GetValue()
 		}
 	}
 }

@@ -26,6 +26,9 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	var invisible *Diagnostic
 	if ds == nil {
 		lines := newSource(name, text)
+		if err := refuseLongFlow(lines, text); err != nil {
+			return nil, err
+		}
 		root, ds = parseYAML(lines, text)
 		invisible = findInvisible(lines)
 	}

@@ -214,13 +214,14 @@ const maxVariants = 256
 
 // scanVariants looks for files that parameters name: conf/{model}.yaml.
 func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run *node) {
-	text := ""
+	var program strings.Builder
 	if run != nil {
-		text = run.text
+		program.WriteString(run.text)
 	}
 	for _, n := range command {
-		text += n.text
+		program.WriteString(n.text)
 	}
+	text := program.String()
 	// All combinations of the parameters' string values, up to maxVariants.
 	variants := []map[string]string{{}}
 	for _, p := range pi.spec.GetSpace().GetSweep().GetParams() {

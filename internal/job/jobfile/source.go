@@ -5,6 +5,7 @@ package jobfile
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 )
 
@@ -13,6 +14,13 @@ import (
 type source struct {
 	name  string
 	lines []string
+	// lastLine is the line that runes was last asked for. In JSON, one line of megabytes may have all diagnostics.
+	lastLine atomic.Pointer[decodedLine]
+}
+
+type decodedLine struct {
+	number int
+	runes  []rune
 }
 
 // newSource splits text, whose line endings must be \n.
@@ -27,11 +35,21 @@ func (s *source) line(n int) string {
 	return s.lines[n-1]
 }
 
+// runes returns the characters of a line, which must not be written to.
+func (s *source) runes(n int) []rune {
+	last := s.lastLine.Load()
+	if last == nil || last.number != n {
+		last = &decodedLine{n, []rune(s.line(n))}
+		s.lastLine.Store(last)
+	}
+	return last.runes
+}
+
 // diag makes a diagnostic for length characters from line:col on.
 func (s *source) diag(line, col, length int, path, msg, hint string) Diagnostic {
 	line = min(max(line, 1), max(len(s.lines), 1))
 	text := s.line(line)
-	n := utf8.RuneCountInString(text)
+	n := len(s.runes(line))
 	col = min(max(col, 1), n+1)
 	length = max(min(length, n-col+1), 1)
 	return Diagnostic{

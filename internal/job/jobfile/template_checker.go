@@ -61,8 +61,11 @@ func (c *templateChecker) applyTranslations(owner *node, command []string, run *
 		apply(n, &command[i])
 	}
 	apply(owner.get("run"), run)
+	written := owner.get("env").entriesByKey()
 	for _, v := range env {
-		apply(owner.get("env").get(v.GetName()), &v.Value)
+		if e := written[v.GetName()]; e != nil {
+			apply(e.val, &v.Value)
+		}
 	}
 }
 
@@ -188,6 +191,9 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 		}
 		c.add(diag)
 		wrong = true
+		if len(c.errors) > maxExplained {
+			return
+		}
 	}
 	if wrong {
 		return
@@ -266,10 +272,10 @@ func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
 	if strings.Contains(strings.Join(c.spec.GetCommand(), " ")+c.spec.GetRun(), "VOLLEY_PARAM") {
 		return
 	}
-	params := root.get("sweep").get("params")
+	params := root.get("sweep").get("params").entriesByKey()
 	for _, p := range sw.GetParams() {
 		written := sharding.WrittenName(p)
-		e := params.entry(written)
+		e := params[written]
 		if e == nil || c.used[p.GetName()] {
 			continue
 		}

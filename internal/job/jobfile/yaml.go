@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/scanner"
 	"github.com/goccy/go-yaml/token"
 
@@ -38,7 +37,7 @@ func parseYAML(src *source, text string) (root *node, ds []Diagnostic) {
 		return nil, ds
 	}
 	toks = joinColons(toks)
-	file, err := parser.Parse(toks, 0, parser.AllowDuplicateMapKey())
+	file, err := parseInPieces(toks, pieceTokens)
 	if err != nil {
 		return nil, []Diagnostic{syntaxError(src, toks, err)}
 	}
