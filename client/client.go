@@ -270,13 +270,19 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	return r, err
 }
 
-func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
+// UploadFiles stores the files and blobs of a submission that the coordinator lacks. Submit does that too; call
+// this first to be able to cancel a long upload without doubt about whether the job was submitted.
+func (c *Client) UploadFiles(ctx context.Context, s Submission) error {
 	if !s.FilesStored {
 		if err := c.upload(ctx, s.Spec, s.Files); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
+	return c.uploadBlobs(ctx, s.Blobs)
+}
+
+func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
+	if err := c.UploadFiles(ctx, s); err != nil {
 		return nil, err
 	}
 	req := &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone, CompletesJob: s.CompletesJob}

@@ -55,7 +55,7 @@ type app struct {
 
 // newApp returns an app with the streams and the environment of this process.
 func newApp() *app {
-	return &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv, signals: signalHandler{stderr: os.Stderr}}
+	return &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv}
 }
 
 // printf writes to stdout.
@@ -347,6 +347,7 @@ func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, err
 	}
 	if embedded.IsRootAsGuest(dir) {
 		surviveClosedPipes()
+		a.signals.hasLastCall.Store(true) // to give the files back to their owner
 	}
 	stored := storedLogs(a.getenv, "")
 	in, err := embedded.Open(ctx, embedded.Config{

@@ -120,6 +120,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	o.stack.Waiting = func(stack string) {
 		fmt.Fprintf(a.err, "waiting for another apply, of the stack %s\n", render.Clean(stack))
 	}
+	a.signals.hasLastCall.Store(true) // to release the lock
 	var report *awsstack.Report
 	if o.delete {
 		report, err = o.stack.Delete(ctx)

@@ -156,6 +156,7 @@ func runBench(a *app, cmd *cobra.Command, o benchFlags) error {
 		}
 	}
 	o.Dir, o.Version, o.Logger = a.dir, version(), a.logger()
+	a.signals.stopsInOrder.Store(true)
 	report, err := load.Run(cmd.Context(), o.Config)
 	if report == nil {
 		return err
@@ -189,6 +190,7 @@ func newBenchServeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "serve", Hidden: true, Short: "The coordinator of a benchmark", Args: noBenchArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.signals.stopsInOrder.Store(true)
 			return load.Serve(context.WithoutCancel(cmd.Context()), a.in, a.out, version(), a.logger())
 		},
 	}

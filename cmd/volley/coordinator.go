@@ -106,6 +106,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	if err := o.http.check(); err != nil {
 		return err
 	}
+	a.signals.stopsInOrder.Store(true)
 	c.HTTP, c.HTTPCert, c.HTTPKey = o.http.addr, o.http.cert, o.http.key
 	if several, err := loadClusterConfig(o, &c); err != nil || several {
 		if err == nil {

@@ -144,7 +144,7 @@ func acquirePermit(ctx context.Context, a *app, name string, o *permitFlags) (_ 
 // runPermitted runs a command for as long as the permit is held.
 func runPermitted(a *app, name string, args []string, p *taskclient.Permit) error {
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.in, a.out, a.err
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.in, unwrapStream(a.out), unwrapStream(a.err)
 	token, slot := p.Answer.Tokens[name]
 	if slot {
 		cmd.Env = append(os.Environ(), "VOLLEY_LIMIT_TOKEN="+strconv.FormatUint(token, 10))

@@ -48,5 +48,10 @@ func mainExit() int {
 	if len(os.Args) > 2 && os.Args[1] == scriptName {
 		return executeForScript(ctx, a, os.Args[2:])
 	}
-	return execute(ctx, a, os.Args[1:])
+	a.out, a.err = makeInterruptible(os.Stdout, ctx.Done()), a.signals.stderr
+	status := execute(ctx, a, os.Args[1:])
+	if isCutShort(a.out) {
+		return exitInterrupted
+	}
+	return status
 }

@@ -294,6 +294,7 @@ func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) 
 		if ctx.Err() != nil {
 			return errInterrupted
 		}
+		r.signals.hasLastCall.Store(true)
 		if r.session.embedded == nil {
 			r.signals.remote.Store(new(string))
 		}
@@ -549,6 +550,7 @@ func (r *runner) terminateAndWait(id string, f followOptions, reason string, las
 		return last, err
 	}
 	r.signals.remote.Store(nil)
+	r.signals.stopsInOrder.Store(true)
 	f.stop, f.stopping = nil, true
 	job, err := followJob(ctx, r.app.err, r.session, id, f)
 	if job == nil {

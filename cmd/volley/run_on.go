@@ -56,6 +56,7 @@ func releaseMachines(ctx context.Context, a *app, s *session, machines *pools.Ru
 	if wasHeld := machines.Release(); !wasHeld {
 		return
 	}
+	a.signals.stopsInOrder.Store(true)
 	if err := awaitEndOfMachines(context.WithoutCancel(ctx), a, s); err != nil {
 		fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), err)
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/systemd"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker"
@@ -24,10 +25,21 @@ import (
 // and its group.
 const signalDebounce = 100 * time.Millisecond
 
+// After the first signal, a command has so long to end by itself. Then the process exits, wherever it computes or blocks.
+const (
+	exitTimeout = 1500 * time.Millisecond
+	// lastCallTimeout is for a command with hasLastCall. It outlasts the election of a leader.
+	lastCallTimeout = 5 * time.Second
+)
+
 // signalHandler handles SIGINT, SIGTERM and SIGHUP. Commands register with it what a second
 // interrupt has to kill or warn about, and what SIGHUP restarts.
 type signalHandler struct {
 	stderr io.Writer
+	// stopsInOrder: the command has tasks, machines or a server to stop, which may take any time.
+	stopsInOrder atomic.Bool
+	// hasLastCall: the command has something to take back or to release, which is soon done if the coordinator answers.
+	hasLastCall atomic.Bool
 	// restart handles SIGHUP in a worker. If it is nil, SIGHUP is an interrupt.
 	restart atomic.Pointer[restarter]
 	// launched: a pool has started this worker. Nothing restarts it, and a repeated SIGTERM, as from both a batch
@@ -40,14 +52,15 @@ type signalHandler struct {
 	remote atomic.Pointer[string]
 }
 
-// interruptible returns a context that ends at the first SIGINT, SIGTERM or SIGHUP. The next SIGINT
-// or SIGTERM exits the process, so that an unresponsive coordinator cannot hold the user.
+// interruptible returns a context that ends at the first SIGINT, SIGTERM or SIGHUP. If the command does
+// not return then, the process exits all the same: see awaitForcedExit.
 //
 // A closing terminal sends SIGHUP, often twice (shell and kernel), so a second SIGHUP does not
 // abort the clean stop. Under nohup it stays ignored. A SIGHUP that restarts a worker is not an
 // interrupt.
 func (h *signalHandler) interruptible(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
+	h.stderr = makeInterruptible(os.Stderr, ctx.Done())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	if h.restart.Load() != nil || !signal.Ignored(syscall.SIGHUP) {
@@ -60,19 +73,36 @@ func (h *signalHandler) interruptible(parent context.Context) (context.Context, 
 			}
 		}
 		cancel(errInterrupted)
-		first := time.Now()
-		for s := range signals {
-			insists := s == os.Interrupt || s == syscall.SIGTERM && !h.launched.Load()
-			if insists && time.Since(first) > signalDebounce {
-				break
-			}
-		}
+		h.awaitForcedExit(signals)
 		h.killLocalTasks()
+		atomicfile.RemoveUnfinished()
 		os.Exit(exitInterrupted)
 	}()
 	return ctx, func() {
 		signal.Stop(signals)
 		cancel(nil)
+	}
+}
+
+// awaitForcedExit returns at the next SIGINT or SIGTERM, or when a command without an orderly shutdown has had its time.
+func (h *signalHandler) awaitForcedExit(signals <-chan os.Signal) {
+	first, timer := time.Now(), time.NewTimer(exitTimeout)
+	for {
+		select {
+		case s := <-signals:
+			insists := s == os.Interrupt || s == syscall.SIGTERM && !h.launched.Load()
+			if insists && time.Since(first) > signalDebounce {
+				return
+			}
+		case <-timer.C:
+			switch {
+			case h.stopsInOrder.Load(), h.launched.Load(), h.working.Load() != nil:
+			case h.hasLastCall.Load() && time.Since(first) < lastCallTimeout:
+				timer.Reset(lastCallTimeout - time.Since(first))
+			default:
+				return
+			}
+		}
 	}
 }
 

@@ -262,6 +262,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		return err
 	}
 	c.RemoteShell = c.Supervisor[0]
+	a.signals.stopsInOrder.Store(true)
 	agent, err = worker.New(*c)
 	if errors.Is(err, dirlock.ErrNoLocks) {
 		return noLocksError(err)

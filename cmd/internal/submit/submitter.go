@@ -288,6 +288,9 @@ func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volle
 	if plan.GetSameWork() {
 		return plan.GetLiveJobId(), true, nil
 	}
+	if err := s.withRetry(ctx, func() error { return s.Client.UploadFiles(ctx, j.submission) }); err != nil {
+		return "", false, j.withSourcePosition(err)
+	}
 	err = s.submitOne(context.WithoutCancel(ctx), j)
 	return j.Response.GetJobId(), false, err
 }

@@ -9,6 +9,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
 // maxSheetRows is the number of rows that Excel has below a header.
@@ -31,10 +33,13 @@ type sheetEncoder struct {
 	timeStyle int
 	rows      int // written, with the header
 	cells     []any
+	// removeScratch removes the directory of the temporary files.
+	removeScratch func()
 }
 
 func newSheet(w io.Writer, cols []*column) (*sheetEncoder, error) {
-	e := &sheetEncoder{w: w, book: excelize.NewFile(), cols: cols, cells: make([]any, len(cols))}
+	scratch, remove, _ := atomicfile.MakeScratchDir("volley-xlsx-") // only a large sheet needs it, and reports the error
+	e := &sheetEncoder{w: w, book: excelize.NewFile(excelize.Options{TmpDir: scratch}), cols: cols, cells: make([]any, len(cols)), removeScratch: remove}
 	if err := e.writeHeader(); err != nil {
 		e.removeTemporaryFiles()
 		return nil, err
@@ -100,4 +105,7 @@ func (e *sheetEncoder) close() error {
 	return e.book.Write(e.w)
 }
 
-func (e *sheetEncoder) removeTemporaryFiles() { _ = e.book.Close() } // what is left there does no harm to the output
+func (e *sheetEncoder) removeTemporaryFiles() {
+	_ = e.book.Close() // what is left there does no harm to the output
+	e.removeScratch()
+}

@@ -29,6 +29,7 @@ func Create(path string, perm fs.FileMode) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	unfinished.Store(f.Name(), nil)
 	return &File{File: f, path: path}, nil
 }
 
@@ -50,11 +51,13 @@ func (f *File) CommitNoSync() error {
 		err = os.Rename(f.Name(), f.path)
 	}
 	f.committed = err == nil
+	unfinished.Delete(f.Name())
 	return err
 }
 
 // Discard closes and removes the file. After a commit it does nothing.
 func (f *File) Discard() {
+	defer unfinished.Delete(f.Name())
 	if f.committed {
 		return
 	}
