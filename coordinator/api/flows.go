@@ -64,7 +64,7 @@ func redactFlow(flow *volleyv1.GetFlowResponse) *volleyv1.GetFlowResponse {
 	out := &volleyv1.GetFlowResponse{Job: flow.GetJob()}
 	for i, s := range flow.GetSteps() {
 		public := &volleyv1.StepStatus{
-			Name: fmt.Sprintf("(step %d)", i+1), State: s.GetState(), Job: s.GetJob(), Kept: s.GetKept(), Tolerated: s.GetTolerated(),
+			Name: fmt.Sprintf("#%d", i+1), State: s.GetState(), Job: s.GetJob(), Kept: s.GetKept(), Tolerated: s.GetTolerated(),
 			StartedAt: s.GetStartedAt(), StoppedAt: s.GetStoppedAt(),
 		}
 		if s.GetJob() != nil {
