@@ -26,7 +26,7 @@ const buckets = 256
 type order struct {
 	full [buckets / 64]uint64 // buckets that are not empty
 	// in has a bit for each worker in the bucket, by number; len counts them.
-	in  [buckets][]uint64
+	in  [][]uint64
 	len [buckets]int
 }
 
@@ -69,6 +69,9 @@ func (f *freeOrder) set(k int, num uint32, to uint8) {
 		f.ready[k]--
 	}
 	if to != 0 {
+		if o.in == nil { // most clusters use few of the orders
+			o.in = make([][]uint64, buckets)
+		}
 		for word >= len(o.in[to]) {
 			o.in[to] = append(o.in[to], 0)
 		}
