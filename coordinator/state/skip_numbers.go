@@ -39,5 +39,11 @@ func skipNumbers(s *State, op *journalv1.SkipNumbers) error {
 	}
 	s.jobs.nextID = max(s.jobs.nextID, op.GetNextJob())
 	s.leases.nextID = max(s.leases.nextID, op.GetNextLease())
+	// A lease of the backup keeps its tasks and gets no more: others may have run since, under it or a larger number.
+	for j := range s.jobs.all {
+		if j.leases.Len() > 0 {
+			s.jobs.writable(j.ID).fence = s.leases.nextID
+		}
+	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestNumbersAfterRestore(t *testing.T) {
@@ -33,5 +34,26 @@ func TestNumbersAfterRestore(t *testing.T) {
 	}
 	if _, _, err := second.Apply(&journalv1.Entry{Op: &journalv1.Entry_SkipNumbers{SkipNumbers: &journalv1.SkipNumbers{NextJob: 1 << 63}}}); err == nil {
 		t.Error("a number that no set of jobs holds was accepted")
+	}
+}
+
+func TestLeaseOfBackupGetsNoMoreTasks(t *testing.T) {
+	t.Parallel()
+	s := New()
+	for _, e := range []*journalv1.Entry{
+		{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{NodeId: "w", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 4000}}}}},
+		{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: &volleyv1.JobSpec{Name: "a", Run: "true"}, Size: 4, Array: true}}},
+		{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "w", Job: 1, Attempt: 1, Parallel: 1, Runs: []uint64{0, 1}}}},
+		BatchAfterRestore(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)).GetEntries()[0],
+	} {
+		if _, _, err := s.Apply(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.Job(1).MayExtend(s.Lease(1)) {
+		t.Error("the lease may get tasks that its worker has run under it since the backup")
+	}
+	if err := s.CheckInvariants(); err != nil {
+		t.Error(err)
 	}
 }

@@ -227,7 +227,7 @@ func TestRandomFlows(t *testing.T) {
 		}
 		replayed := state.New()
 		for _, e := range m.journal {
-			m.must(replayed.Replay(e, state.MaxFormat()))
+			m.must(replayed.Replay(e, state.FormatOf(e)))
 		}
 		if m.snapshot(replayed.Freeze()).String() != m.snapshot(m.st.Freeze()).String() || m.snapshot(frozen).String() != before.String() {
 			t.Fatal("the replay ends in another state, or a frozen one has changed")
