@@ -213,9 +213,12 @@ func (t *ScheduleTable) applyChange(op *journalv1.ScheduleChange, job uint64) {
 		schedule := proto.CloneOf(s.Schedule)
 		schedule.Paused = op.GetPaused()
 		t.setSchedule(s, schedule)
-	case op.GetSpec() != nil:
+	case op.GetSpec() != nil: // it overtakes no decision, so the revision stays
 		s.Schedule = proto.CloneOf(s.Schedule)
 		s.Schedule.Spec = op.GetSpec()
+		t.store(s)
+		t.step.emit(ScheduleEffect{key})
+		return
 	case op.GetStop():
 		dropQueuedRuns(s, "the queued runs were stopped", isAny)
 	case op.GetReplace():
