@@ -79,6 +79,8 @@ type Job struct {
 	reusesDetails bool
 	// KeptDone: results were reused although the program may have changed.
 	KeptDone bool
+	// Pinned: it cannot be purged.
+	Pinned bool
 }
 
 // Best is the best task by the job's metric.
@@ -1079,7 +1081,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
-		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Records: j.RecordCounts(),
+		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Pinned: j.Pinned, Records: j.RecordCounts(),
 		Definition: j.Spec.GetOrigin().GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
 	}
 	if multi := j.multiNode; multi != nil {
@@ -1223,7 +1225,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
 		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
-		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
+		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Pinned: j.Pinned, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
 	if at := j.Spec.GetSweepPoint(); at != nil { // see restorePointSpec
@@ -1249,7 +1251,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
-		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(),
+		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
 	}
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(),

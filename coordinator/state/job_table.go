@@ -189,7 +189,7 @@ func (t *jobTable) servedBy(c *Job) *Job {
 
 func (t *jobTable) purgeable(id uint64) bool {
 	j := t.byID[id]
-	if j == nil || !j.terminal || j.IsPointJob() || t.servedBy(j) != nil || t.index.IsShownByFlow(id) {
+	if j == nil || !j.terminal || j.Pinned || j.IsPointJob() || t.servedBy(j) != nil || t.index.IsShownByFlow(id) {
 		return false
 	}
 	for _, d := range slices.Backward(j.dependents) { // the newest is the likeliest to be live

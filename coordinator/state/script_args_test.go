@@ -182,6 +182,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: a.num(0), Attempt: uint32(a.numOf("attempt", 1)), Reason: why}}}
 	case "takeback":
 		return &journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: a.num(0), Runs: a.runsOf("runs")}}}
+	case "pin", "unpin":
+		return &journalv1.Entry{Op: &journalv1.Entry_JobPin{JobPin: &journalv1.JobPin{Job: a.num(0), Pinned: cmd == "pin"}}}
 	case "purge":
 		op := &journalv1.Purge{}
 		for i := range a.pos {

@@ -265,6 +265,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.lifecycle.releaseMultiNode(op.GangRelease)
 	case *journalv1.Entry_TakeBack:
 		return s.leases.takeBack(op.TakeBack)
+	case *journalv1.Entry_JobPin:
+		return pinJob(s, op.JobPin)
 	case *journalv1.Entry_Purge:
 		if err := s.lifecycle.purge(op.Purge); err != nil {
 			return Result{}, err
@@ -785,7 +787,7 @@ func (s *State) LastJob() uint64 { return s.jobs.nextID - 1 }
 // EndedJobs lists terminal jobs in the order of ending.
 func (s *State) EndedJobs() []uint64 { return s.lifecycle.ended }
 
-// Purgeable reports whether the job has ended and no live job depends on it.
+// Purgeable reports whether the job has ended, is not pinned, and no live job depends on it.
 func (s *State) Purgeable(id uint64) bool { return s.jobs.purgeable(id) }
 
 // Unneeded returns, sorted, those of the jobs whose output can be deleted: they were purged, and

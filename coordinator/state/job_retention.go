@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// FormatPins adds pinned jobs.
+const FormatPins = 9
+
+func pinJob(s *State, op *journalv1.JobPin) (Result, error) {
+	switch j := s.Job(op.GetJob()); {
+	case j == nil:
+		return Result{}, fmt.Errorf("job %d: %w", op.GetJob(), ErrNotFound)
+	case j.IsPointJob():
+		return Result{}, fmt.Errorf("%w: job %d runs task %s: pin that sweep", ErrConflict, j.ID, j.SweepTask())
+	case j.IsCompanion():
+		return Result{}, fmt.Errorf("%w: job %d is a part of job %d: pin that", ErrConflict, j.ID, j.Spec.GetCompanion().GetJob())
+	case j.Pinned == op.GetPinned():
+		return Result{Existed: true}, nil
+	}
+	s.jobs.writable(op.GetJob()).Pinned = op.GetPinned()
+	return Result{}, nil
+}
+
+// IsPartOfJob reports whether j is purged only with another job, as its point job, companion or step.
+func IsPartOfJob(s *State, j *Job) bool {
+	return j.IsPointJob() || s.jobs.servedBy(j) != nil || s.jobs.index.IsShownByFlow(j.ID)
+}
+
+// AppendJobWithParts appends j and its point jobs, companions and steps, at any depth.
+func AppendJobWithParts(list []*Job, s *State, j *Job) []*Job {
+	list = append(list, j)
+	parts := slices.Concat(j.points.ownJobs(), j.companions, j.flow.stepJobs())
+	slices.Sort(parts)
+	for _, id := range slices.Compact(parts) {
+		if part := s.Job(id); part != nil {
+			list = AppendJobWithParts(list, s, part)
+		}
+	}
+	return list
+}
+
+// JobsReusedBy lists the jobs that ran the results which j reuses, ascending. They may have been purged.
+func JobsReusedBy(j *Job) []uint64 {
+	return slices.Compact(slices.Sorted(slices.Values(j.originJobs())))
+}
