@@ -181,6 +181,8 @@ type Core struct {
 	boot func() time.Duration
 	// By the Boot clock.
 	lastFull, lastTick, purgeAt time.Duration
+
+	ageing ageingPacer
 	// changedSincePlan: an entry was applied since the last plan began.
 	changedSincePlan bool
 	// confirmedAt is when the last durable batch was proposed: a majority has followed this node since.
@@ -531,7 +533,7 @@ func (c *Core) Tick(now time.Time) {
 	c.holds.tick(c.state, propose)
 	if at >= c.purgeAt {
 		c.purgeAt = at + time.Second
-		purgeOldJobs(c.state, propose, &c.opts, now)
+		c.ageing.purgeIfDue(c.state, propose, &c.opts, now, at)
 		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
 		c.blocks.tick(c.state, propose, at)

@@ -25,24 +25,107 @@ func isAwaitingPoll(j *state.Job, now time.Time) bool {
 	return j.Spec.GetAws() != nil && now.Sub(time.UnixMilli(j.Stopped)) < awsPollTime
 }
 
-// purgeOldJobs purges in the order of ending, so a job that is awaiting a poll keeps all later ones too. Skipping it
-// would mean a walk over all such jobs every second.
+// agedJobsPerSecond is how many ended jobs are looked at in a second, on average, while few end.
+const agedJobsPerSecond = 1000
+
+// ageingPacer makes ageing, which walks over all ended jobs, rarer the more there are.
+type ageingPacer struct {
+	// The next walk is due at this time since the boot, or with more ended jobs than this.
+	nextAt   time.Duration
+	maxEnded int
+}
+
+func (p *ageingPacer) purgeIfDue(s *state.State, propose proposeFunc, o *Options, now time.Time, at time.Duration) {
+	before := len(s.EndedJobs())
+	if at < p.nextAt && before <= p.maxEnded {
+		return
+	}
+	purgeOldJobs(s, propose, o, now)
+	if left := len(s.EndedJobs()); before-left < maxPurgeAtOnce {
+		p.nextAt, p.maxEnded = at+time.Duration(left/agedJobsPerSecond)*time.Second, left+left/20
+	}
+}
+
+func isTooOld(j *state.Job, o *Options, now time.Time) bool {
+	return o.KeepAge >= 0 && now.Sub(time.UnixMilli(j.Stopped)) > o.KeepAge
+}
+
+// purgeOldJobs purges the jobs that are beyond Options.KeepAge or KeepJobs.
 func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time) {
-	var old []uint64
-	for n, id := range s.EndedJobs() {
-		j, left := s.Job(id), len(s.EndedJobs())-n
-		tooMany := o.KeepJobs >= 0 && left > o.KeepJobs && (left > o.keepAWSJobs || !isAwaitingPoll(j, now))
-		tooOld := o.KeepAge >= 0 && now.Sub(time.UnixMilli(j.Stopped)) > o.KeepAge
-		if !tooMany && !tooOld || len(old) == maxPurgeAtOnce {
-			break
-		}
-		if s.Purgeable(id) {
-			old = append(old, id)
+	ended := s.EndedJobs()
+	tooMany := o.KeepJobs >= 0 && len(ended) > o.KeepJobs
+	if len(ended) == 0 || !tooMany && !isTooOld(s.Job(ended[0]), o, now) {
+		return
+	}
+	var old, awaitingPoll []uint64
+	var counted []endedRun
+	for _, run := range listAgeingRuns(s) {
+		switch {
+		case isTooOld(run.job, o, now):
+			old = append(old, run.job.ID)
+		case o.keepAWSJobs > 0 && isAwaitingPoll(run.job, now):
+			awaitingPoll = append(awaitingPoll, run.job.ID)
+		default:
+			counted = append(counted, run)
 		}
 	}
-	for jobs := range slices.Chunk(old, maxPurge) {
+	old = append(old, awaitingPoll[:max(0, len(awaitingPoll)-o.keepAWSJobs)]...)
+	if tooMany {
+		old = append(old, chooseSurplusRuns(counted, o.KeepJobs)...)
+	}
+	for jobs := range slices.Chunk(old[:min(len(old), maxPurgeAtOnce)], maxPurge) {
 		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: jobs}}})
 	}
+}
+
+// listAgeingRuns returns the ended jobs that may be purged, in the order of ending. The others count under no bound,
+// or one user's pins would cost the others their jobs.
+func listAgeingRuns(s *state.State) []endedRun {
+	spared := findSparedJobs(s)
+	runs := make([]endedRun, 0, len(s.EndedJobs()))
+	counted := map[uint64]bool{} // a step that several flows show goes with the last
+	var parts []*state.Job
+	for _, id := range slices.Backward(s.EndedJobs()) {
+		if !s.Purgeable(id) {
+			continue
+		}
+		parts = state.AppendJobWithParts(parts[:0], s, s.Job(id))
+		run := endedRun{job: parts[0], jobs: 1}
+		for _, part := range parts[1:] {
+			if !part.IsPointJob() && !counted[part.ID] {
+				counted[part.ID] = true
+				run.jobs++
+			}
+		}
+		// A pinned step outlives its flow by itself.
+		if !slices.ContainsFunc(parts, func(j *state.Job) bool { return spared[j.ID] }) {
+			runs = append(runs, run)
+		}
+	}
+	slices.Reverse(runs)
+	return runs
+}
+
+// findSparedJobs returns the newest ended run of each schedule, and what schedules and unfinished flows name.
+func findSparedJobs(s *state.State) map[uint64]bool {
+	spared := map[uint64]bool{}
+	for id := range s.JobsNamedByStoredWork() {
+		spared[id] = true
+	}
+	newest := map[state.ScheduleKey]uint64{}
+	for _, id := range s.EndedJobs() {
+		j := s.Job(id)
+		if firing := j.Spec.GetFiring(); firing != nil && j.Spec.GetStepOf() == nil && !j.IsCompanion() {
+			key := state.ScheduleKey{User: firing.GetUser(), Name: firing.GetSchedule()}
+			newest[key] = max(newest[key], id)
+		}
+	}
+	for key, id := range newest {
+		if s.Schedules().Get(key) != nil {
+			spared[id] = true
+		}
+	}
+	return spared
 }
 
 // purgeOldDefinitions forgets inactive definitions by the rules for ended jobs.
