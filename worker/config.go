@@ -114,6 +114,11 @@ type Config struct {
 	// ImageBytes is the space above which container images that no job holds are deleted. Default: see
 	// package imagestore.
 	ImageBytes int64
+	// FileCacheBytes is the space above which the files and environments of jobs that have no task here are deleted.
+	// Default: a tenth of the disk.
+	FileCacheBytes int64
+	// SharesStoreDir says that the coordinator uses the checkpoints in DataDir too, and removes those of deleted jobs.
+	SharesStoreDir bool
 	// MountRoots are the absolute directories below which jobs may mount paths in their images. Default: none.
 	MountRoots []string
 	// InPod says that the worker's container is that of its tasks, which get all its variables. It takes only tasks

@@ -234,7 +234,9 @@ func (c *connector) hello() *volleyv1.Hello {
 		KnowsQueuedLeases: true,
 		KnowsAwsJobs:      true,
 		KnowsFormat8:      true,
-		KnowsGpuNumbers:   c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),
+
+		RereadsCondemnedBlocks: true,
+		KnowsGpuNumbers:        c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),
 
 		NodeId:   c.dir.nodeID,
 		Name:     c.cfg.Name,
@@ -291,6 +293,7 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 		c.procs.RemoveJobs(gone)
 	}
 	if l := m.GetUnneededJobs(); l != nil && c.procs != nil {
+		c.sched.forgetJobs(l.GetJobs()) // they may have gone between two sessions
 		c.procs.SetUnneeded(l.GetJobs())
 	}
 }

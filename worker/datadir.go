@@ -180,3 +180,6 @@ func OpenImages(dir string, openBlob func(context.Context, []byte) (io.ReadClose
 		return d.close()
 	}, nil
 }
+
+// ReadNodeID returns the id of the node that has a data directory; empty: no worker has run there.
+func ReadNodeID(dir string) string { return (&dataDir{root: dir}).read("node-id") }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
 )
 
 // link is the worker's connection to the coordinator as the other parts see it. The connector keeps it up.
@@ -123,12 +124,13 @@ func (k *link) putOutput(ctx context.Context, digest []byte, content io.Reader) 
 	if err != nil {
 		return err
 	}
-	for buf := make([]byte, 64<<10); ; digest = nil {
+	job := outputfiles.JobOf(ctx)
+	for buf := make([]byte, 64<<10); ; digest, job = nil, 0 {
 		n, readErr := content.Read(buf)
 		if readErr != nil && !errors.Is(readErr, io.EOF) {
 			return readErr
 		}
-		if err := stream.Send(&volleyv1.PutOutputRequest{Digest: digest, Data: buf[:n]}); err != nil || readErr != nil {
+		if err := stream.Send(&volleyv1.PutOutputRequest{Digest: digest, Job: job, Data: buf[:n]}); err != nil || readErr != nil {
 			_, err = stream.CloseAndRecv() // it has the cause of a failed Send
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -89,7 +90,7 @@ func (sc *scheduler) addJobs(list []*volleyv1.WorkerJob) {
 func (sc *scheduler) prepareJobs(jobs ...*job) {
 	list := make([]*executor.Job, len(jobs))
 	for i, j := range jobs {
-		list[i], j.ready = j.Job, sc.procs == nil
+		list[i], j.ready, j.isReleased = j.Job, sc.procs == nil, false
 	}
 	if sc.procs != nil {
 		sc.procs.Prepare(list, func(i int, p *executor.Prepared) bool { return sc.jobReady(jobs[i], p) })
@@ -135,6 +136,49 @@ func (sc *scheduler) awaitPrepared(ctx context.Context, t *Task) error {
 		}
 		return j.canStart()
 	})
+}
+
+// jobsWithTasks returns the jobs of which a task runs or waits here.
+func (sc *scheduler) jobsWithTasks() map[*job]bool {
+	busy := map[*job]bool{}
+	for l := range sc.core.allLeases {
+		if l.Running() > 0 || l.Unstarted() > 0 {
+			busy[l.job] = true
+		}
+	}
+	for _, s := range sc.slots {
+		if s.lease != nil { // it may have been dropped
+			busy[s.lease.job] = true
+		}
+	}
+	return busy
+}
+
+// releaseIdleJobs is executor.Agent.ReleaseIdleJobs. It takes the lock.
+func (sc *scheduler) releaseIdleJobs(n int) int {
+	sc.mu.Lock()
+	busy := sc.jobsWithTasks()
+	idle := slices.DeleteFunc(slices.Collect(maps.Values(sc.jobs)), func(j *job) bool { return busy[j] || !j.ready || !j.prep.HoldsFiles() })
+	slices.SortFunc(idle, func(a, b *job) int { return a.grantedAt.Compare(b.grantedAt) })
+	released := map[*job]*executor.Prepared{}
+	for _, j := range idle[:min(n, len(idle))] {
+		released[j], j.prep, j.ready = j.prep, nil, false
+		sc.programs.dismissJob(j.Number)
+	}
+	sc.mu.Unlock()
+	for j, prep := range released {
+		sc.procs.ReleaseFiles(j.Job, prep)
+	}
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	busy = sc.jobsWithTasks()
+	for j := range released {
+		j.isReleased = true
+		if busy[j] { // a grant came meanwhile
+			sc.prepareJobs(j)
+		}
+	}
+	return len(released)
 }
 
 func (sc *scheduler) forgetJobs(numbers []uint64) {
@@ -185,10 +229,11 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 		sc.multiNode.end(l)
 		return
 	}
-	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
+	if j := l.job; !added.Empty() && (j.isReleased || j.ready && j.prep != nil && j.prep.IsRetryable()) {
 		sc.prepareJobs(j) // its inputs may be available now
 	}
 	if !added.Empty() {
+		l.job.grantedAt = time.Now()
 		imageKeeper{sc}.hold(l.job)
 	}
 	if l.job.Spec.GetCompanion() != nil {

@@ -83,6 +83,8 @@ type blockStore struct {
 	// nextGeneration is the first usable generation of each condemned name, as of condemnedReadAt.
 	nextGeneration  map[sum]uint32
 	condemnedReadAt time.Time
+	// opens counts the histories that were opened, and condemnedAsOf is that count when the list was read.
+	opens, condemnedAsOf uint64
 }
 
 // foundBlock is a block with the time at which it was seen in the store.
@@ -160,10 +162,11 @@ func (b *blockStore) isUsable(ctx context.Context, want block) (bool, error) {
 	return there, err
 }
 
-// refreshCondemned reads the condemned names again if they are older than lookupValidFor.
+// refreshCondemned reads the condemned names again if they are older than lookupValidFor, or than noteOpen.
 func (b *blockStore) refreshCondemned(ctx context.Context) error {
 	b.mu.Lock()
-	fresh := !b.condemnedReadAt.IsZero() && b.now().Sub(b.condemnedReadAt) < lookupValidFor
+	opens := b.opens
+	fresh := b.condemnedAsOf == opens && !b.condemnedReadAt.IsZero() && b.now().Sub(b.condemnedReadAt) < lookupValidFor
 	b.mu.Unlock()
 	if fresh {
 		return nil
@@ -183,8 +186,17 @@ func (b *blockStore) refreshCondemned(ctx context.Context) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.nextGeneration, b.condemnedReadAt = next, at
+	if opens >= b.condemnedAsOf {
+		b.nextGeneration, b.condemnedReadAt, b.condemnedAsOf = next, at, opens
+	}
 	return nil
+}
+
+// noteOpen has the condemned names read again for a history that was just opened: see DeleteUnusedBlocks.
+func (b *blockStore) noteOpen() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.opens++
 }
 
 const (

@@ -58,6 +58,8 @@ type pendingFetch struct {
 type cachedBlock struct {
 	name string
 	size int64
+	// job is the id of the last job that was restored with it; empty: of an earlier process.
+	job string
 }
 
 // OpenCache opens the cache in dir, which it creates if needed and owns with all its files. The cache
@@ -105,7 +107,7 @@ func (c *Cache) add(name string, size int64) {
 	if c.byName[name] != nil {
 		return
 	}
-	c.byName[name] = c.byLastUse.PushFront(cachedBlock{name, size})
+	c.byName[name] = c.byLastUse.PushFront(cachedBlock{name: name, size: size})
 	c.size += size
 	for c.size > c.max {
 		c.removeLocked(c.byLastUse.Back())
@@ -118,6 +120,38 @@ func (c *Cache) removeLocked(e *lru.Element) {
 	delete(c.byName, k.name)
 	c.size -= k.size
 	_ = os.Remove(c.path(k.name)) // on failure the next OpenCache finds it
+}
+
+// noteJob records which job has used the blocks of the files last. c may be nil.
+func (c *Cache) noteJob(job string, files []*file) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, f := range files {
+		for _, b := range f.blocks {
+			if e := c.byName[b.name()]; e != nil {
+				cached := e.Value.(cachedBlock)
+				cached.job = job
+				e.Value = cached
+			}
+		}
+	}
+}
+
+// EvictIf deletes the blocks that shouldGo chooses, the least recently used first. It gets the id of the job that has
+// used the block last, which is empty if that is not known.
+func (c *Cache) EvictIf(shouldGo func(job string) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for e := c.byLastUse.Back(); e != nil; {
+		newer := e.Prev()
+		if shouldGo(e.Value.(cachedBlock).job) {
+			c.removeLocked(e)
+		}
+		e = newer
+	}
 }
 
 func (c *Cache) has(want block) bool {

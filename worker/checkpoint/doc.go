@@ -63,6 +63,7 @@
 // deleted if still no manifest refers to it. By then a writer that had found the block has written its
 // manifest or checked again, and only the store's clock has to be right. Deleting at once would remove
 // blocks that a writer has just decided not to upload, and not every S3 server has conditional deletes.
+// [DeleteUnusedBlocks] takes both steps at once, at a moment without writers.
 //
 // # Local cache
 //

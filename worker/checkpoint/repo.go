@@ -91,6 +91,7 @@ func (r *Repo) Open(ctx context.Context, name string, attempt Attempt) (*History
 	}); err != nil {
 		return nil, err // a history without its head would look like one without checkpoints
 	}
+	r.blocks.noteOpen()
 	h.lastQuiet.load(h.isNewerThanLast)
 	return h, nil
 }
@@ -175,6 +176,7 @@ func (r *Repo) restore(ctx context.Context, t *download, history string, c *chec
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(part)) }()
+	defer r.blocks.cache.noteJob(jobOfHistory(history), files)
 	if err := t.writeFiles(ctx, part, files); err != nil {
 		return nil, fmt.Errorf("restore checkpoint %d of %s: %w", c.GetNumber(), history, err)
 	}

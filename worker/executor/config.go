@@ -75,6 +75,8 @@ type Config struct {
 	StoreLag       time.Duration
 	BlockCache     int64
 	ImageBytes     int64
+	FileCacheBytes int64
+	SharesStoreDir bool
 	MountRoots     []string
 	InPod          bool
 	// ProvidesProgram puts `volley` last on the PATH of all tasks: nobody has installed it on a pool's machine.
@@ -115,6 +117,9 @@ type Agent struct {
 	PutOutput func(ctx context.Context, digest []byte, content io.Reader) error
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
 	AskUnneeded func(jobs []uint64)
+	// ReleaseIdleJobs calls Processes.ReleaseFiles for at most n jobs without tasks here, those first that have had none
+	// for longest, and returns for how many. It may be nil.
+	ReleaseIdleJobs func(n int) int
 	// ReportCheckpoint adds a committed checkpoint to the next report of a lease.
 	ReportCheckpoint func(lease uint64, c core.Checkpoint)
 	// MachineEnd returns when the machine ends; nil: not soon.

@@ -446,6 +446,11 @@ func (p *Prepared) stagedFiles() []*volleyv1.Input {
 	return slices.Concat(p.inputs, p.scripts(), p.dataBlobs)
 }
 
+// HoldsFiles reports whether the job keeps files in the worker's cache. p may be nil.
+func (p *Prepared) HoldsFiles() bool {
+	return p != nil && p.err == nil && (len(p.inputs)+len(p.dataBlobs) > 0 || p.script.File() != nil)
+}
+
 func paramVariable(name string) string { return "VOLLEY_PARAM_" + strings.ToUpper(name) + "=" }
 
 // limitsOf returns the resource limits to enforce. CPU is limited only if the job asks for a number of CPUs.

@@ -68,6 +68,7 @@ type Processes struct {
 	sandbox       *taskSandbox     // nil: none
 	localSandbox  *sandbox.Sandbox // of the runner's tasks: that of sandbox, or an unconfined one
 	stage         *stage.Store
+	space         *spaceKeeper
 	times         *output.Timekeeper
 	fetched       *fetch.Store
 	images        *imageLoader
@@ -109,6 +110,7 @@ func Open(cfg Config) (p *Processes, err error) {
 			OnChange: cfg.Agent.SetDiskShortage, Stat: cfg.StatDisk, Logger: cfg.Logger,
 		}),
 	}
+	p.space = newSpaceKeeper(p)
 	addSpareProc()
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
@@ -275,6 +277,7 @@ func (p *Processes) Run(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { p.Cleaner.Run(ctx) })
 	wg.Go(func() { p.times.Run(ctx) })
+	wg.Go(func() { p.space.run(ctx) })
 	if p.Archiver != nil {
 		wg.Go(func() { p.Archiver.Run(ctx) })
 	}
@@ -378,6 +381,10 @@ func (p *Processes) Prepare(jobs []*Job, ready func(i int, prep *Prepared) bool)
 // prepare is Prepare for one job, and blocks.
 func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 	prep, err := p.prepareOnce(j)
+	if errors.Is(err, syscall.ENOSPC) { // a file may be larger than what caches leave free
+		p.space.evictCachesWhile(p.ctx, func(int64) bool { return true })
+		prep, err = p.prepareOnce(j)
+	}
 	// If the disk has filled up, wait for space instead of failing all tasks.
 	for errors.Is(err, syscall.ENOSPC) && p.Disk.IsFull() {
 		if !p.Disk.AwaitSpace(p.ctx) {
@@ -391,6 +398,7 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
 	}
 	p.Cleaner.Keep(j.Number)
+	p.space.notePrepared(prep)
 	if !ready(prep) && prep.err == nil {
 		// Forget was called before the inputs were known.
 		if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects()); err != nil {
@@ -475,11 +483,7 @@ func (p *Processes) useSupervisor(j *Job) bool {
 func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 	p.wg.Go(func() {
 		for j, prep := range jobs {
-			if prep != nil && prep.err == nil {
-				if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll()); err != nil {
-					p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
-				}
-			}
+			p.ReleaseFiles(j, prep)
 			if j.hasSpecFile.Load() {
 				p.specs.remove(j.Number)
 			}
@@ -488,14 +492,36 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 	})
 }
 
-// RemoveJobs removes the output and working directories of deleted jobs, in the background.
+// ReleaseFiles removes the files that no other job uses of a job without tasks. prep, which may be nil, is of no use
+// afterwards. It blocks on the disk.
+func (p *Processes) ReleaseFiles(j *Job, prep *Prepared) {
+	err := p.stage.Release(p.space.takeAdoptedFiles(j.Number))
+	if prep != nil && prep.err == nil {
+		err = errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll())
+	}
+	if err != nil {
+		p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
+	}
+}
+
+// RemoveJobs removes all that deleted jobs have left here, in the background.
 func (p *Processes) RemoveJobs(jobs []uint64) {
-	p.wg.Go(func() { p.Cleaner.RemoveNow(p.ctx, jobs) })
+	p.wg.Go(func() {
+		p.space.evictFilesOfJobs(jobs)
+		p.space.dropCheckpoints(p.ctx, jobs)
+		p.Cleaner.RemoveNow(p.ctx, jobs)
+	})
 }
 
 // SetUnneeded passes the answer to Agent.AskUnneeded on to the cleaner, in the background.
 func (p *Processes) SetUnneeded(jobs []uint64) {
-	p.wg.Go(func() { p.Cleaner.SetUnneeded(jobs) })
+	p.wg.Go(func() {
+		isNews := slices.ContainsFunc(jobs, func(job uint64) bool { return !p.Cleaner.IsForgotten(job) })
+		p.Cleaner.SetUnneeded(jobs)
+		if isNews {
+			p.space.evictFilesOfJobs(jobs)
+		}
+	})
 }
 
 // EndMultiNode removes the saved start of a multi-node job, in the background.
@@ -529,7 +555,7 @@ func (p *Processes) FlushOutput() {
 
 // LogSource returns where the output of this worker's tasks is read from.
 func (p *Processes) LogSource() *logs.Source {
-	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver}
+	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver, MeasureSpace: p.space.measureSpace}
 }
 
 // resolveOutputRef returns the reference under which the output of an attempt is stored.
@@ -692,6 +718,9 @@ func (p *Processes) TakeAdoption() (Adoption, error) {
 	})
 	if err != nil {
 		return Adoption{}, fmt.Errorf("worker: %w", err)
+	}
+	for _, job := range jobs {
+		p.space.holdAdoptedFiles(job, list)
 	}
 	acks := p.acks
 	p.adopted, p.acks = nil, nil

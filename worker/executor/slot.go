@@ -98,6 +98,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 	if sock != nil && p.Supervisor != nil {
 		s.limitURLs.file = sock.Path + routesSuffix
 	}
+	p.space.addSlot(s.workdir)
 	s.onPID = func(pid int) { beginDevices(p.cfg.Devices, s.current.task, s.current.index, pid) }
 	return s
 }

@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/retention"
 	"github.com/volley-batch/volley/worker/script"
+	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -35,7 +37,8 @@ func MayHaveTasks(data string) bool {
 }
 
 // RemoveUnneeded removes the output and working directories of the jobs that unneeded returns from a data
-// directory, which the caller has locked. It does nothing if tasks may have outlived their worker.
+// directory, which the caller has locked, and the cached files of all jobs. It does nothing
+// if tasks may have outlived their worker.
 func RemoveUnneeded(data string, unneeded func(jobs []uint64) []uint64) (err error) {
 	if MayHaveTasks(data) {
 		return nil
@@ -45,7 +48,11 @@ func RemoveUnneeded(data string, unneeded func(jobs []uint64) []uint64) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	return retention.RemoveUnneeded(out, filepath.Join(data, workDir), unneeded)
+	cache, err := stage.Open(filepath.Join(data, blobsDir))
+	if err == nil {
+		err = cache.Sweep(time.Now())
+	}
+	return errors.Join(err, retention.RemoveUnneeded(out, filepath.Join(data, workDir), unneeded))
 }
 
 // chownLikeDir gives f to the owner of dir, if that is the user of a sandbox slot.

@@ -480,6 +480,9 @@ func (s *Store) evictableBytes() (total int64) {
 	return total
 }
 
+// EvictOldest deletes the least recently used image that nobody holds, and reports whether there was one.
+func (s *Store) EvictOldest() bool { return s.evict(s.leastRecentlyUsed) }
+
 // evict deletes the image that choose returns, and reports whether it has.
 func (s *Store) evict(choose func() *entry) bool {
 	e, err := s.delete(choose)

@@ -37,6 +37,8 @@ type Source struct {
 	Workdir func(output.Ref) string
 	// Archiver reads the output of other workers; nil: this worker has no store for output.
 	Archiver *Archiver
+	// MeasureSpace answers LogRequest.space; nil: that is refused.
+	MeasureSpace func(context.Context) (*volleyv1.PlaceSpace, error)
 }
 
 // Server answers the log requests of one session.
@@ -186,6 +188,17 @@ func (s *Source) refOf(r *volleyv1.LogRequest) output.Ref {
 
 // answer emits the output that a request asks for. For that of another node it needs only the Archiver.
 func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([]byte) error) error {
+	if r.GetSpace() && s.MeasureSpace != nil {
+		space, err := s.MeasureSpace(ctx)
+		if err != nil {
+			return err
+		}
+		data, err := proto.Marshal(space)
+		if err != nil {
+			return err
+		}
+		return emit(data)
+	}
 	node, ref, from := r.GetNodeId(), s.refOf(r), -max(0, r.GetTailBytes())
 	if q := r.GetQuery(); q != nil {
 		x, err := readExcerpt(ctx, s, node, ref, q)

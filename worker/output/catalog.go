@@ -15,6 +15,8 @@ import (
 type catalog struct {
 	jobs     map[uint64]*jobIndex
 	segments map[uint32]*segment
+	// lastRemoved is the largest job that was removed.
+	lastRemoved uint64
 }
 
 func newCatalog() catalog {
@@ -65,6 +67,7 @@ func (c *catalog) forgetJob(id uint64) (empty []uint32) {
 		}
 	}
 	delete(c.jobs, id)
+	c.lastRemoved = max(c.lastRemoved, id)
 	return empty
 }
 

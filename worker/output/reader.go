@@ -38,6 +38,22 @@ func OpenReader(dir string) (*Reader, error) {
 	return r, nil
 }
 
+// BytesByJob returns the size of the output of ended attempts in a directory, which it reads as OpenReader does.
+func BytesByJob(dir string) (map[uint64]int64, error) {
+	r, err := OpenReader(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	sizes := map[uint64]int64{}
+	for id, j := range r.store.jobs {
+		for _, e := range j.entries {
+			sizes[id] += int64(e.length[Stdout]) + int64(e.length[Stderr])
+		}
+	}
+	return sizes, nil
+}
+
 // loadIndex reads the index. What a writer has not finished is left out.
 func (r *Reader) loadIndex() error {
 	s := &Store{dir: r.store.dir, catalog: newCatalog()}

@@ -353,10 +353,12 @@ func (s *Store) Jobs() []uint64 {
 	return ids
 }
 
-// RemoveJob forgets the output of a job and deletes the segments that hold nothing else. A slot's current
-// segment is deleted at the slot's next Begin. Running attempts of the job are not affected: their output
-// is recorded when they end.
+// RemoveJob forgets the output of a job and deletes the segments that hold nothing else. In the others it leaves
+// holes, where the file system can. A slot's current segment is deleted at the slot's next Begin. Running attempts
+// of the job are not affected: their output is recorded when they end.
 func (s *Store) RemoveJob(id uint64) error {
+	var removed []entry
+	defer func() { punchHoles(s.dir, removed) }() // without the lock
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -383,6 +385,7 @@ func (s *Store) RemoveJob(id uint64) error {
 	if err != nil {
 		return fmt.Errorf("output: remove job %d: %w", id, err)
 	}
+	removed = slices.Clone(j.entries)
 	return s.compactIfWasteful()
 }
 
@@ -669,6 +672,19 @@ func (s *Store) dropRemoved(b *batch) {
 	for job := range known {
 		known[job] = s.jobs[job] != nil
 	}
+	lastRemoved := s.lastRemoved
 	s.mu.Unlock()
-	b.filter(func(r *record) bool { return known[r.job] })
+	// A removed job is known again once a late attempt of it ends, but its earlier output is a hole.
+	b.filter(func(r *record) bool {
+		return known[r.job] && (r.job > lastRemoved || r.kind != kindOutput || s.hasAttemptOf(r))
+	})
+}
+
+func (s *Store) hasAttemptOf(r *record) (found bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := s.jobs[r.job]; j != nil {
+		_, _, found = j.find(r.entry.index, r.entry.attempt)
+	}
+	return found
 }

@@ -210,6 +210,14 @@ func (c *Cleaner) Forget(number uint64, id string) {
 	}
 }
 
+// IsForgotten reports whether the files of a job wait for their removal.
+func (c *Cleaner) IsForgotten(number uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, known := c.forgotten[number]
+	return known
+}
+
 // Keep records that a job of this cluster has files here. It undoes Forget.
 func (c *Cleaner) Keep(number uint64) {
 	c.mu.Lock()

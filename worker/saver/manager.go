@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -22,7 +23,7 @@ import (
 const (
 	// StoreDir has the checkpoints of a worker without Config.Store.
 	StoreDir = "objects"
-	cacheDir = "blocks"
+	CacheDir = "blocks"
 	// recordDir has an unsavedRecord for each task whose directory may be newer than the store.
 	recordDir = "unsaved"
 	// lastQuietDir has a checkpoint.Attempt.LastQuietFile for each of these tasks. Its name is part of
@@ -159,7 +160,7 @@ func (m *Manager) Repo() (*checkpoint.Repo, error) {
 	}
 	repo := checkpoint.NewRepo(store)
 	if m.cfg.CacheBytes > 0 {
-		cache, err := checkpoint.OpenCache(m.path(cacheDir), m.cfg.CacheBytes)
+		cache, err := checkpoint.OpenCache(m.path(CacheDir), m.cfg.CacheBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -178,6 +179,28 @@ func (m *Manager) Cache() *checkpoint.Cache {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.cache
+}
+
+// EvictCachedBlocks is checkpoint.Cache.EvictIf, also for a cache that an earlier process has left.
+func (m *Manager) EvictCachedBlocks(shouldGo func(job string) bool) {
+	if _, err := os.Stat(m.path(CacheDir)); err != nil {
+		return
+	}
+	if m.cfg.CacheBytes == 0 {
+		if shouldGo("") {
+			_ = os.RemoveAll(m.path(CacheDir))
+		}
+	} else if _, err := m.Repo(); err == nil {
+		m.Cache().EvictIf(shouldGo)
+	}
+}
+
+// IsIdle reports whether no task has checkpoints open, and none has left something to save.
+func (m *Manager) IsIdle() bool {
+	records, err := os.ReadDir(m.path(recordDir))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.running) == 0 && len(records) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
 }
 
 // RestoredBytes returns the restored bytes by source, or false if no job has had checkpoints yet.

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ type Store struct {
 	mu        sync.Mutex
 	fetching  map[string]chan struct{} // closed when that transfer has ended
 	refCounts map[string]int           // references, by file name
+	transfers int                      // that have succeeded
 }
 
 // Open opens the store in dir, which it makes when missing. What an earlier
@@ -185,6 +187,7 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 			delete(s.fetching, file)
 			if err == nil {
 				s.refCounts[file]++
+				s.transfers++
 			}
 			s.mu.Unlock()
 			close(done)
@@ -252,7 +255,7 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 			continue
 		}
 		delete(s.refCounts, file)
-		if err := RemoveAll(filepath.Join(s.dir, file)); err != nil {
+		if err := s.removeContent(file); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -271,12 +274,57 @@ func (s *Store) Sweep(before time.Time) error {
 	var errs []error
 	for _, e := range entries {
 		info, err := e.Info()
-		if err != nil || s.refCounts[e.Name()] > 0 || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
+		if err != nil || s.refCounts[e.Name()] > 0 || s.fetching[e.Name()] != nil || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
 			continue
 		}
-		errs = append(errs, RemoveAll(filepath.Join(s.dir, e.Name())))
+		errs = append(errs, s.removeContent(e.Name()))
 	}
 	return errors.Join(errs...)
+}
+
+// removeContent renames an unpacked archive first, so that the next process does not take half of it for the whole.
+func (s *Store) removeContent(name string) error {
+	path := filepath.Join(s.dir, name)
+	if strings.HasSuffix(name, unpackedSuffix) {
+		if err := os.Rename(path, path+partialMarker); err == nil {
+			path += partialMarker
+		}
+	}
+	return RemoveAll(path)
+}
+
+// Hold adds a reference to each input without fetching it, for a task that an earlier process has started.
+func (s *Store) Hold(inputs []*volleyv1.Input) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, in := range inputs {
+		if hasStoredContent(in) && ValidateInput(in) == nil {
+			file, _ := s.contentName(in)
+			s.refCounts[file]++
+		}
+	}
+}
+
+// Transfers returns how many files this process has added to the store.
+func (s *Store) Transfers() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.transfers
+}
+
+// UnusedTimes returns when the files that no job uses were fetched, ascending. See Sweep.
+func (s *Store) UnusedTimes() (times []time.Time) {
+	entries, _ := os.ReadDir(s.dir) // Sweep reports it
+	s.mu.Lock()
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return s.refCounts[e.Name()] > 0 })
+	s.mu.Unlock()
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			times = append(times, info.ModTime())
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times
 }
 
 // unpackedSuffix ends the name of an unpacked archive in the store.

@@ -25,6 +25,9 @@ const (
 	dirName = ".uv"
 )
 
+// Dir returns the directory of all copies, below the root of the working directories.
+func Dir(root string) string { return filepath.Join(root, dirName) }
+
 // Copies are those of one job.
 type Copies struct {
 	dir     string // holds them

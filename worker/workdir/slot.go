@@ -74,6 +74,15 @@ func (s *Slot) dropProject() {
 	}
 }
 
+// DropProjectIfIdle removes the files of the last job now, unless a task runs. Any goroutine may call it.
+func (s *Slot) DropProjectIfIdle() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.idleSince.IsZero() {
+		s.spare.remove()
+	}
+}
+
 // Close removes what the slot has kept for its next task.
 func (s *Slot) Close() {
 	s.Busy()

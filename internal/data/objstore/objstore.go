@@ -98,3 +98,14 @@ func (c Condition) Check() error {
 	}
 	return nil
 }
+
+// SumBytes returns the size of all objects whose keys have a prefix.
+func SumBytes(ctx context.Context, s Store, prefix string) (total int64, _ error) {
+	for o, err := range s.List(ctx, prefix) {
+		if err != nil {
+			return 0, err
+		}
+		total += o.Size
+	}
+	return total, nil
+}
