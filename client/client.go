@@ -90,6 +90,7 @@ type Client struct {
 	definitions  volleyv1.DefinitionServiceClient
 	schedules    volleyv1.ScheduleServiceClient
 	tags         volleyv1.TagServiceClient
+	space        volleyv1.SpaceServiceClient
 	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
@@ -127,6 +128,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
 	c.schedules = volleyv1.NewScheduleServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
+	c.space = volleyv1.NewSpaceServiceClient(conn)
 	c.histories = volleyv1.NewHistoryServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
 	c.aws = volleyv1.NewAwsServiceClient(conn)
@@ -932,6 +934,25 @@ func (c *Client) Terminate(ctx context.Context, id, reason string) error {
 func (c *Client) Delete(ctx context.Context, ids ...string) error {
 	_, err := call(ctx, c, "", c.jobs.DeleteJobs, &volleyv1.DeleteJobsRequest{JobIds: ids})
 	return err
+}
+
+// SetPinned sets whether a job is kept from ageing and from Delete.
+func (c *Client) SetPinned(ctx context.Context, id string, pinned bool) error {
+	_, err := c.space.PinJob(ctx, &volleyv1.PinJobRequest{JobId: id, Unpin: !pinned})
+	return c.wrapSpaceError(ctx, err)
+}
+
+// SpaceUsage measures what takes space, and lists the largest jobs; with maxJobs 0, all.
+func (c *Client) SpaceUsage(ctx context.Context, maxJobs uint32) (*volleyv1.GetSpaceUsageResponse, error) {
+	r, err := c.space.GetSpaceUsage(ctx, &volleyv1.GetSpaceUsageRequest{MaxJobs: maxJobs})
+	return r, c.wrapSpaceError(ctx, err)
+}
+
+func (c *Client) wrapSpaceError(ctx context.Context, err error) error {
+	if status.Code(err) == codes.Unimplemented {
+		return &Error{Kind: Refused, Msg: "the coordinator is too old to pin jobs or measure space: upgrade it"}
+	}
+	return c.wrap(ctx, "", err)
 }
 
 // Rerun makes the failed tasks of an ended job runnable again, or all of its

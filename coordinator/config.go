@@ -40,6 +40,8 @@ type Config struct {
 	// in WorkerStoreDir, and by default that is below DataDir.
 	OpenWorkerStore func(context.Context) (objstore.Store, error)
 	WorkerStoreDir  string
+	// LocalNode is the node beside the coordinator, whose space is measured without its worker. Default: none.
+	LocalNode api.LocalNode
 	// ExpectNoWorkers keeps readers of logs from waiting for workers to reconnect after the start.
 	ExpectNoWorkers bool
 

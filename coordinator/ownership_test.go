@@ -250,6 +250,7 @@ var jobCalls = map[string]jobCall{
 	"ChangeTags": {changes, false, func(id string) proto.Message {
 		return &volleyv1.ChangeTagsRequest{Kind: volleyv1.ResourceKind_RESOURCE_KIND_JOB, Name: id, Add: []*volleyv1.Tag{{Key: "k"}}}
 	}},
+	"PinJob":     {changes, false, func(id string) proto.Message { return &volleyv1.PinJobRequest{JobId: id} }},
 	"DeleteJobs": {changes, false, func(id string) proto.Message { return &volleyv1.DeleteJobsRequest{JobIds: []string{id}} }},
 }
 
@@ -264,13 +265,13 @@ var otherCalls = strings.Fields(`
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	PutSchedule GetSchedule ListSchedules PauseSchedule RunSchedule DeleteSchedule
-	ListPools PutPool DeletePool TryPool ResumePool ListLaunches
+	ListPools PutPool DeletePool TryPool ResumePool ListLaunches GetSpaceUsage
 	ListReceivers PutReceiver DeleteReceiver TestReceiver
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.
-var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput GetObject PutObject ListObjects DeleteObjects`)
+var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput GetObject PutObject ListObjects DeleteObjects RemoveBlobs`)
 
 // TestOwnership makes every call of the API as each of ann's colleagues. It fails for a call that is in
 // none of the lists above.

@@ -59,6 +59,7 @@ type Server struct {
 	peers        *peerGroup
 	coordinators *coordinatorService
 	workerStore  *workerstore.Store
+	workerFiles  *workerstore.JobFiles
 	pauses       pauseDetector
 	awsKeys      *auth.AwsKeyGate
 
@@ -222,7 +223,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		e.Reopen, e.Role, e.ConfirmReads = s.reopenJournal, s.leadershipChanged, s.pauses.pausedLately
 		s.peers.forward = s.newForwarder()
 		s.blobs = &blob.Replicator{Store: blobs, Peers: s.peers.blobPeers}
-		a.Peers = peerBlobs{s.blobs}
+		a.Peers, a.PeerConns = peerBlobs{s.blobs}, s.peers.blobPeers
 		s.dispatch.SetRedirect(func() error { return forward.Redirect(s.peers.leader()) })
 	}
 	s.engine = engine.New(e)
@@ -250,6 +251,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		HasPeers: func() bool { r := s.peers.raft(); return r != nil && len(r.Members()) > 1 },
 	})
 	a.StoredLogs = s.workerStore
+	s.workerFiles = workerstore.NewJobFiles(s.workerStore, c.LocalNode == nil)
+	a.DataDir, a.WorkerFiles, a.LocalNode = c.DataDir, s.workerFiles, c.LocalNode
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore = c.OpenStore
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
@@ -322,6 +325,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		}
 	})
 	s.running.Go(func() { workerstore.CollectLoop(run, s.workerStore) })
+	s.running.Go(func() { s.workerFiles.RemoveDeletedLoop(run) })
 	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {
@@ -532,11 +536,12 @@ func (s *Server) connect() (*grpc.ClientConn, error) {
 }
 
 // Collect removes the files of deleted jobs now instead of at the next
-// interval. It keeps those that were stored or asked for within the last
-// minute, whose job may be about to be submitted.
+// interval. Of other files without a job it keeps those that were stored or asked
+// for within the last minute, whose job may be about to be submitted.
 func (s *Server) Collect(ctx context.Context) error {
+	s.workerFiles.RemoveDeleted(ctx)
 	_, err := s.api.Blobs.Collect(ctx, time.Now().Add(-time.Minute))
-	return errors.Join(err, workerstore.Collect(ctx, s.workerStore))
+	return errors.Join(err, s.api.Blobs.SweepDeleted(ctx), workerstore.Collect(ctx, s.workerStore))
 }
 
 // Unneeded returns those of the jobs that were deleted and whose output no

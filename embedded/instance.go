@@ -158,8 +158,16 @@ func (in *Instance) Delete(ctx context.Context, ids ...string) error {
 	if err := in.client.Delete(ctx, ids...); err != nil {
 		return err
 	}
+	return in.RemoveDeletedFiles(ctx)
+}
+
+// RemoveDeletedFiles frees the space of deleted jobs and schedules before this process ends.
+func (in *Instance) RemoveDeletedFiles(ctx context.Context) error {
 	if in.owner == nil {
-		return nil // the owner's worker cleans up
+		if in.HasWorker() {
+			return nil // the owner's worker cleans up
+		}
+		return worker.Sweep(in.dir.path("worker"), func([]uint64) []uint64 { return nil }) // logs wait for the next worker
 	}
 	if err := in.owner.srv.Collect(ctx); err != nil || in.worker != nil {
 		return err

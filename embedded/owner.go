@@ -59,6 +59,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
 		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
 		WantedPools:        watchWantedPools(d, ep, &isOpen),
+		LocalNode:          workerDir(d.path("worker")),
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	})

@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // localWorker is the worker of this process.
@@ -25,6 +27,7 @@ type localWorker struct {
 func workerConfig(d directory, c Config, dial func(context.Context) (grpc.ClientConnInterface, io.Closer, error)) worker.Config {
 	w := worker.Config{DataDir: d.path("worker"), Dial: dial, Capacity: c.Capacity, MaxOutputBytes: c.MaxOutput, Devices: c.Devices, RemoteShell: c.RemoteShell, Store: c.Store, Peer: &worker.Peer{}, Version: c.Version, Logger: c.Logger}
 	w.UseBaseEnvOfJobs, w.MountRoots = true, []string{"/"} // its tasks can open all that their user can anyway
+	w.SharesStoreDir = true
 	if len(c.Supervisor) > 0 {
 		w.Supervisor, w.Apart = c.Supervisor, c.Own.runsApart
 	}
@@ -83,4 +86,13 @@ func dialer(o client.Options) func(context.Context) (grpc.ClientConnInterface, i
 		conn, err := client.Connect(o, worker.DialOptions()...)
 		return conn, conn, err
 	}
+}
+
+// workerDir is the data directory of the worker, as coordinator.Config.LocalNode.
+type workerDir string
+
+func (d workerDir) NodeID() string { return worker.ReadNodeID(string(d)) }
+
+func (d workerDir) MeasureSpace(ctx context.Context) (*volleyv1.PlaceSpace, error) {
+	return executor.MeasureSpace(ctx, string(d))
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/internal/filesweep"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/outputstore"
 	"github.com/volley-batch/volley/coordinator/internal/points"
@@ -40,11 +42,14 @@ type BlobService struct {
 	receipts uploadReceipts
 	// outputs is nil without an object store; outputs are blobs then.
 	outputs *outputstore.Store
+	claims  *filesweep.Claims
+	sweeper *filesweep.Sweeper
 }
 
 // FindMissingBlobs implements BlobService.
 func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
 	out := &volleyv1.FindMissingBlobsResponse{}
+	s.claimForCaller(ctx, req.GetDigests()...)
 	var stored [][]byte
 	for n, d := range req.GetDigests() {
 		// The caller is about to submit a job with this blob, so protect it from
@@ -74,6 +79,14 @@ func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMi
 	return out, nil
 }
 
+// claimForCaller keeps blobs for the caller's submit, unless the leader only copies them here.
+func (s *BlobService) claimForCaller(ctx context.Context, digests ...[]byte) {
+	if !forward.IsHere(ctx) {
+		valid := slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return len(d) != sha256.Size })
+		s.claims.ClaimForUser(request.RightsOf(ctx).User, valid...)
+	}
+}
+
 // spaceCheckBytes is how much of one blob is stored between two looks at the free space: a layer of an
 // image may be larger than the disk.
 const spaceCheckBytes = 16 << 20
@@ -92,6 +105,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 		return request.ToStatus(fmt.Errorf("store an input file: %w", err))
 	}
 	digest := m.GetDigest()
+	s.claimForCaller(stream.Context(), digest)
 	existed, _ := s.store.Has(digest) // Create reports a bad digest
 	if err := receiveBlob(s, digest, m, stream.Recv); err != nil {
 		return err
@@ -137,11 +151,15 @@ func receiveBlob[M interface{ GetData() []byte }](s *BlobService, digest []byte,
 // since its tasks could not start. It returns once they are replicated to a
 // majority, as the job will be.
 func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobSpec) error {
+	all := blobsOfJob(spec)
+	if len(all) > 0 || spec.GetJobInputs() != nil {
+		s.claims.ClaimForCall(ctx, all...)
+	}
 	digests, err := s.checkDataStored(ctx, spec)
 	if err != nil {
 		return err
 	}
-	hidden, err := s.hiddenFromSubmit(ctx, blobsOfJob(spec))
+	hidden, err := s.hiddenFromSubmit(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -160,10 +178,16 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 		}
 		digests = append(digests, digest)
 	}
-	if s.peers == nil || len(digests) == 0 {
+	if len(digests) == 0 {
 		return nil
 	}
-	return request.ToStatus(s.peers.Replicate(ctx, digests))
+	if s.peers != nil {
+		if err := s.peers.Replicate(ctx, digests); err != nil {
+			return request.ToStatus(err)
+		}
+	}
+	s.claims.NoteSubmitted(request.RightsOf(ctx).User, digests)
+	return nil
 }
 
 // checkDataStored rejects a map whose data set was not uploaded. It returns the
@@ -331,6 +355,21 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 	}
 	uploads, err := s.outputs.Collect(ctx, named, since)
 	return removed + uploads, err
+}
+
+// SweepDeleted removes the files of deleted jobs and schedules now, however new they are.
+func (s *BlobService) SweepDeleted(ctx context.Context) error {
+	_, err := s.sweeper.Sweep(ctx)
+	return err
+}
+
+// referencedWithOutputs is Referenced with the outputs of all jobs.
+func (s *BlobService) referencedWithOutputs(ctx context.Context) (map[string]bool, error) {
+	named, err := s.Referenced(ctx)
+	if err == nil {
+		_, err = jobresults.AddOutputFiles(ctx, s.engine, s, named)
+	}
+	return named, err
 }
 
 // jobsPerView is how many jobs one view reads.

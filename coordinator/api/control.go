@@ -20,6 +20,9 @@ import (
 // jobController cancels, terminates, reruns and deletes jobs.
 type jobController struct {
 	engine Engine
+	blobs  *BlobService
+	// workerFiles may be nil.
+	workerFiles WorkerFiles
 }
 
 // CancelJob implements JobService.
@@ -100,10 +103,18 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 		return nil, request.Invalid("job_ids has %d entries, want 1 to %d", n, maxDelete)
 	}
 	op := &journalv1.Purge{Delete: true}
+	contents := newJobContents()
 	for _, id := range req.GetJobIds() {
 		var refused error
 		if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, id, func(st *state.State, j *state.Job) {
+			parts := state.AppendJobWithParts(nil, st, j)
+			contents.addJobs(parts)
+			pinned := slices.IndexFunc(parts, func(part *state.Job) bool { return part.Pinned })
 			switch {
+			case j.Pinned:
+				refused = status.Errorf(codes.FailedPrecondition, "job %d is pinned: `volley unpin %[1]d` lets it go", j.ID)
+			case pinned >= 0:
+				refused = status.Errorf(codes.FailedPrecondition, "job %d has the pinned step %s: `volley unpin %d` lets it go", j.ID, parts[pinned].Name(), parts[pinned].ID)
 			case j.IsPointJob():
 				refused = status.Errorf(codes.FailedPrecondition, "job %d runs task %s, and is deleted with that sweep", j.ID, j.SweepTask())
 			case st.JobIndex().IsShownByFlow(j.ID):
@@ -125,8 +136,14 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 	}
 	slices.Sort(op.Jobs)
 	op.Jobs = slices.Compact(op.Jobs)
+	_ = contents.readFiles(ctx, c.blobs) // the hourly collection finds what cannot be listed
+	c.blobs.claims.NoteReferenced(contents.digests())
 	if _, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: op}}); err != nil {
 		return nil, request.ToStatus(err)
+	}
+	c.blobs.sweeper.SweepSoon()
+	if c.workerFiles != nil {
+		c.workerFiles.NoteDeleted(contents.ranBy)
 	}
 	return &volleyv1.DeleteJobsResponse{}, nil
 }

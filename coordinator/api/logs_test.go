@@ -307,6 +307,7 @@ func TestBlobs(t *testing.T) {
 func TestCollectBlobs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{KeepJobs: 1, KeepAge: -1})
+	c.api.Blobs.sweeper.Close() // it would be faster than Collect
 	store := func(text string) []byte {
 		sum := sha256.Sum256([]byte(text))
 		if err := c.put(sum[:], []byte(text)); err != nil {

@@ -45,6 +45,7 @@ func (s *outputService) PutOutput(stream grpc.ClientStreamingServer[volleyv1.Put
 	if err != nil {
 		return err
 	}
+	s.blobs.claims.ClaimForJob(m.GetJob(), m.GetDigest())
 	if s.blobs.outputs != nil {
 		err = s.blobs.outputs.Put(stream.Context(), m.GetDigest(), &outputReader{m.GetData(), stream})
 	} else {

@@ -29,6 +29,7 @@ func TestOutputsStayWhileShown(t *testing.T) {
 	t.Parallel()
 	const tasks = packedOutputs/state.MaxOutput + 1
 	c := newCluster(t, engine.Options{})
+	c.api.Blobs.sweeper.Close() // it would be faster than Collect
 	spec := array("s", tasks)
 	spec.Outputs = &volleyv1.Outputs{Files: []string{"model.pt"}}
 	first := c.submit(spec)
@@ -95,6 +96,7 @@ func TestOutputsInObjectStore(t *testing.T) {
 	dir := t.TempDir()
 	c := &cluster{dir: t.TempDir(), openStore: func(context.Context) (objstore.Store, error) { return objstore.OpenDir(dir) }}
 	dispatchtest.New(t, dispatchtest.Config{Serve: c.serve})
+	c.api.Blobs.sweeper.Close() // it would be faster than Collect
 	spec, digest := single("s"), sha256.Sum256([]byte("model"))
 	spec.Outputs = &volleyv1.Outputs{Files: []string{"model.pt"}}
 	job := c.submit(spec)

@@ -18,6 +18,9 @@ type OutputStore struct {
 // Pack moves them if there are enough, and returns the bytes moved. progress, if not nil, is called after each blob.
 // Calls must not overlap.
 func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.blobs.claims.ClaimForCall(ctx) // a deleted job may have had the same results
 	return s.store.Pack(ctx, progress)
 }
 
@@ -34,6 +37,7 @@ func (s *OutputStore) PutBlob(ctx context.Context, parts ...[]byte) ([]byte, err
 // Digests returns the digests of the blobs that a backup holds: outputs, rows, the data sets of maps, and the
 // files of work that is yet to run.
 func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
+	s.blobs.claims.ClaimForCall(ctx) // a job may be deleted while a backup is written
 	outputs, err := s.blobs.OutputBlobs(ctx)
 	if err != nil {
 		return nil, err

@@ -170,6 +170,16 @@ func (s *scheduleService) PauseSchedule(ctx context.Context, req *volleyv1.Pause
 
 // DeleteSchedule implements ScheduleService.
 func (s *scheduleService) DeleteSchedule(ctx context.Context, req *volleyv1.DeleteScheduleRequest) (*volleyv1.DeleteScheduleResponse, error) {
+	found, err := s.readSchedule(ctx, req.GetName(), request.ChangeJob)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string]bool{}
+	for _, digest := range blobsOfJob(found.GetSchedule().GetSpec()) {
+		files[string(digest)] = true
+	}
+	s.submitter.blobs.claims.NoteReferenced(files)
+	defer s.submitter.blobs.sweeper.SweepSoon()
 	return &volleyv1.DeleteScheduleResponse{}, s.changeSchedule(ctx, req.GetName(), &journalv1.ScheduleChange{Delete: true})
 }
 

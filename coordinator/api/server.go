@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/filesweep"
 	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/grower"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
@@ -93,6 +94,12 @@ type Config struct {
 	LeadingSince func() time.Time
 	// Peers is nil for a single coordinator.
 	Peers Peers
+	// PeerConns returns the other coordinators. May be nil.
+	PeerConns func() []blob.Peer
+	// DataDir, WorkerFiles and LocalNode are for SpaceService. Each may be unset.
+	DataDir     string
+	WorkerFiles WorkerFiles
+	LocalNode   LocalNode
 	// Info adds the fields of GetServerInfo that only the coordinator's server
 	// knows. May be nil.
 	Info func(*volleyv1.GetServerInfoResponse)
@@ -145,6 +152,7 @@ type Server struct {
 	schedules   *scheduleService
 	histories   *historyService
 	tags        *tagService
+	space       *spaceService
 	aws         *awsService
 
 	hub    *hub
@@ -198,13 +206,21 @@ func New(c Config) *Server {
 	if c.LeadingSince == nil {
 		fetcher.leadingSince = func() time.Time { return started }
 	}
+	if c.PeerConns == nil {
+		c.PeerConns = func() []blob.Peer { return nil }
+	}
+	blobs.claims = filesweep.NewClaims()
+	blobs.sweeper = filesweep.New(filesweep.Config{
+		Engine: c.Engine, Claims: blobs.claims, Blobs: c.Blobs, Outputs: blobs.outputs, Peers: c.PeerConns,
+		Referenced: blobs.referencedWithOutputs, Log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
+	})
 	c.Images.OnChange(hub.imagesChanged)
 	waits.OnChange(hub.waitsChanged)
 	s := &Server{
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
-			jobController: &jobController{engine: c.Engine},
+			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, waits: waits, images: c.Images},
 			resultLister:  &resultLister{engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs},
@@ -222,6 +238,7 @@ func New(c Config) *Server {
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
+		space:   &spaceService{engine: c.Engine, workers: c.Workers, blobs: blobs, peers: c.PeerConns, dataDir: c.DataDir, workerFiles: c.WorkerFiles, localNode: c.LocalNode},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},
@@ -232,7 +249,7 @@ func New(c Config) *Server {
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AllWaitSince: waits.AllWaitSince, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
-	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history}
+	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history, blobs.sweeper}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}
 	if !c.HoldSchedules {
 		*s.drivers = append(*s.drivers, s.schedules.driver)
@@ -265,6 +282,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterScheduleServiceServer(r, s.schedules)
 	volleyv1.RegisterHistoryServiceServer(r, s.histories)
 	volleyv1.RegisterTagServiceServer(r, s.tags)
+	volleyv1.RegisterSpaceServiceServer(r, s.space)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)
 }
 

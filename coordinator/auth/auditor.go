@@ -112,6 +112,8 @@ func auditObject(m any) string {
 		return fmt.Sprintf("%d jobs", len(m.GetJobs()))
 	case *volleyv1.DeleteJobsRequest:
 		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
+	case *volleyv1.PinJobRequest:
+		return fmt.Sprintf("job %s, pinned: %t", truncate(m.GetJobId()), !m.GetUnpin())
 	case *volleyv1.CreateTokenRequest:
 		return describeToken(m.GetRole(), m.GetName(), m.GetPool()) + describeGroups(m.GetGroups(), m.GetLeads())
 	case *volleyv1.CreateTokenResponse:

@@ -164,6 +164,22 @@ func (s *Store) Has(digest []byte) (bool, error) {
 	return err == nil, err
 }
 
+// Size returns the bytes of a blob without verifying it, or ErrNotFound.
+func (s *Store) Size(digest []byte) (int64, error) {
+	p, err := s.path(digest)
+	if err != nil {
+		return 0, err
+	}
+	info, err := os.Stat(p)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, ErrNotFound
+	}
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
 // Keep reports whether the blob exists, and resets its age.
 func (s *Store) Keep(digest []byte) (bool, error) {
 	p, err := s.path(digest)

@@ -238,12 +238,21 @@ var layers = []layer{
 		reason: "it decides on machines and calls providers, and knows no session",
 	},
 	{
+		folder: "coordinator/internal/filesweep",
+		allow: []string{
+			"proto", "coordinator/state", "coordinator/blob", "coordinator/internal/request", "coordinator/internal/jobresults",
+			"coordinator/internal/outputstore", "coordinator/internal/reconcile",
+		},
+		tests:  []string{"internal"},
+		reason: "it removes files; which of them the state refers to, it is told",
+	},
+	{
 		folder: "coordinator/api",
 		allow: []string{
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobspec", "coordinator/internal/jobresults", "coordinator/internal/planner",
 			"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
+			"coordinator/forward", "coordinator/internal/outputstore", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
 			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits",
 			"coordinator/auth",
 		},
@@ -336,7 +345,7 @@ var layers = []layer{
 			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/limit",
 			"worker/multinode", "worker/selfreport", "worker/inputcheck", "worker/workdir", "worker/script", "worker/retention",
 			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample", "worker/internal/taskmetrics",
-			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore",
+			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore", "worker/internal/outputfiles",
 		},
 		tests:  []string{"internal/data/dataset"},
 		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",

@@ -25,15 +25,16 @@ const (
 	listedFileBytes = 100
 	// jobsPerView is how many jobs one view looks at.
 	jobsPerView = 4096
-	// clockMargin allows for the coarse times of files, and for the clocks of other coordinators.
-	clockMargin = time.Minute
+	// ClockMargin allows for the coarse times of files, and for the clocks of other coordinators.
+	ClockMargin = time.Minute
 )
 
-var errJobRemoved = errors.New("the job was removed meanwhile")
+// ErrJobRemoved is for a job that was purged while its files were listed.
+var ErrJobRemoved = errors.New("the job was removed meanwhile")
 
-// mayHaveFiles reports whether results of a job may list files: its own, or those of a different job that it was
+// MayHaveFiles reports whether results of a job may list files: its own, or those of a different job that it was
 // told to reuse.
-func mayHaveFiles(j *state.Job) bool {
+func MayHaveFiles(j *state.Job) bool {
 	return j.Spec.GetOutputs() != nil || j.KeptDone || len(j.Spec.GetProvenance().GetAcceptedJobs()) > 0
 }
 
@@ -58,9 +59,9 @@ func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 					for _, f := range jobspec.JobInputFiles(j.Spec) {
 						named[string(f.GetDigest())] = true
 					}
-					if mayHaveFiles(j) && !seen[id] {
+					if MayHaveFiles(j) && !seen[id] {
 						withFiles = append(withFiles, id)
-						if at := time.UnixMilli(j.Created).Add(-clockMargin); !j.Terminal() && (unreportedSince.IsZero() || at.Before(unreportedSince)) {
+						if at := time.UnixMilli(j.Created).Add(-ClockMargin); !j.Terminal() && (unreportedSince.IsZero() || at.Before(unreportedSince)) {
 							unreportedSince = at
 						}
 					}
@@ -71,7 +72,7 @@ func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 		}
 		for _, id := range withFiles {
 			seen[id] = true
-			if err := AddFilesOfJob(ctx, eng, blobs, id, named); errors.Is(err, errJobRemoved) {
+			if err := AddFilesOfJob(ctx, eng, blobs, id, named); errors.Is(err, ErrJobRemoved) {
 				again = true // a new job may have reused its results just before
 			} else if err != nil {
 				return time.Time{}, err
@@ -83,11 +84,16 @@ func AddOutputFiles(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 
 // AddFilesOfJob adds the digests of the files that the results and rows of one job list. Those that are lost list none.
 func AddFilesOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, named map[string]bool) error {
+	return EachFileOfJob(ctx, eng, blobs, job, func(f *volleyv1.OutputFile) { named[string(f.GetDigest())] = true })
+}
+
+// EachFileOfJob calls use with the files that AddFilesOfJob adds.
+func EachFileOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, use func(*volleyv1.OutputFile)) error {
 	add := func(e rows.Entry) error {
 		if !e.Failed { // an error is any text of the task
 			files, _ := filelist.Cut(e.Text)
 			for _, f := range files {
-				named[string(f.GetDigest())] = true
+				use(f)
 			}
 		}
 		return nil
@@ -145,7 +151,7 @@ func eachTaskResult(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 }
 
 func viewLocalJob(ctx context.Context, eng request.Engine, id uint64, f func(*state.Job)) error {
-	removed := errJobRemoved
+	removed := ErrJobRemoved
 	if err := eng.ViewLocal(ctx, func(st *state.State) {
 		if j := st.Job(id); j != nil {
 			removed = nil

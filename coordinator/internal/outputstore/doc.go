@@ -7,7 +7,8 @@
 // not at all, and wrong content replaces nothing.
 //
 // No object is written twice, and nothing is locked. Put relies on an earlier upload only while that is too young for
-// Collect, on any coordinator. After that it uploads again, and Collect removes the older copy.
+// Collect, on any coordinator. After that it uploads again, and Collect removes the older copy. Nor does Put
+// rely on an upload that Remove may be deleting.
 //
 // A Store is safe for concurrent use. Its methods block on the object store.
 package outputstore

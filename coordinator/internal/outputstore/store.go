@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,8 +29,10 @@ const (
 	// partsInMemory bounds the memory of all uploads together, and partsPerFile the requests of one.
 	partsInMemory = 32
 	partsPerFile  = 4
-	// reuseTime is for how long after its beginning an upload serves for others of the same content.
-	reuseTime = time.Hour
+	// ReuseTime is for how long after its beginning an upload serves for others of the same content.
+	ReuseTime = time.Hour
+	// maxListedFolders is up to how many digests Remove lists one by one, instead of all uploads.
+	maxListedFolders = 100
 )
 
 // OpenFunc returns the object store and the id of the cluster. It is called until it has succeeded.
@@ -42,6 +45,12 @@ type Store struct {
 	// memory counts the buffers that are in use.
 	memory  *semaphore.Weighted
 	buffers sync.Pool
+
+	mu sync.Mutex
+	// Put does not rely on uploads that began before these times, for all digests and for some: a request to delete
+	// them may be on its way.
+	trustedSince time.Time
+	removedAt    map[string]time.Time
 }
 
 type location struct {
@@ -55,7 +64,7 @@ func (l *location) folderOf(digest []byte) string {
 
 // New returns a store that is opened at its first use, so that a coordinator starts without it.
 func New(open OpenFunc) *Store {
-	return &Store{open: open, memory: semaphore.NewWeighted(partsInMemory), buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }}}
+	return &Store{open: open, removedAt: map[string]time.Time{}, memory: semaphore.NewWeighted(partsInMemory), buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }}}
 }
 
 // storeError gives an error of the object store, or nil, a status after which workers try again. Not Unavailable,
@@ -101,7 +110,7 @@ func (s *Store) findNewest(ctx context.Context, digest []byte) (at *location, ne
 // blob.ErrDigest or blob.ErrTooLarge.
 func (s *Store) Put(ctx context.Context, digest []byte, content io.Reader) error {
 	at, newest, err := s.findNewest(ctx, digest)
-	if err != nil || time.Since(newest.began) < reuseTime {
+	if err != nil || s.mayRelyOn(newest) {
 		return err
 	}
 	name := newUploadName(at.folderOf(digest))
@@ -228,7 +237,7 @@ func (s *Store) Collect(ctx context.Context, needed map[string]bool, since time.
 				continue
 			}
 		}
-		if u.began.Add(reuseTime).Before(since) {
+		if u.began.Add(ReuseTime).Before(since) {
 			removed++
 			for _, part := range u.parts {
 				keys = append(keys, part.Key)
@@ -236,4 +245,62 @@ func (s *Store) Collect(ctx context.Context, needed map[string]bool, since time.
 		}
 	}
 	return removed, storeError(at.objects.Delete(ctx, keys...))
+}
+
+func (s *Store) mayRelyOn(u upload) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(u.began) < ReuseTime && u.began.After(s.trustedSince) && u.began.After(s.removedAt[u.digest])
+}
+
+// DistrustEarlierUploads is for a new leader, since the last may still be in Remove.
+func (s *Store) DistrustEarlierUploads() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.trustedSince = time.Now()
+}
+
+// Remove deletes the uploads of some digests that began before a time, and adds to stayed the digests that have others.
+// isClaimed must be true of a digest from before a Put of it begins.
+func (s *Store) Remove(ctx context.Context, digests []string, before time.Time, isClaimed func(string) bool, stayed map[string]bool) error {
+	at, err := s.locate(ctx)
+	if err != nil {
+		return err
+	}
+	unwanted := map[string]bool{}
+	var folders, keys []string
+	s.mu.Lock()
+	maps.DeleteFunc(s.removedAt, func(_ string, at time.Time) bool { return time.Since(at) > ReuseTime })
+	for _, d := range digests {
+		unwanted[d], s.removedAt[d], folders = true, time.Now(), append(folders, at.folderOf([]byte(d)))
+	}
+	s.mu.Unlock()
+	if len(folders) > maxListedFolders {
+		folders = []string{at.prefix}
+	}
+	for _, folder := range folders {
+		for u, err := range listUploads(ctx, at.objects, folder) {
+			switch {
+			case err != nil:
+				return err
+			case !unwanted[u.digest]:
+			case isClaimed(u.digest) || !u.began.Before(before):
+				stayed[u.digest] = true
+			default:
+				for _, part := range u.parts {
+					keys = append(keys, part.Key)
+				}
+			}
+		}
+	}
+	return storeError(at.objects.Delete(ctx, keys...))
+}
+
+// Bytes returns the size of all uploads.
+func (s *Store) Bytes(ctx context.Context) (int64, error) {
+	at, err := s.locate(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return objstore.SumBytes(ctx, at.objects, at.prefix)
 }

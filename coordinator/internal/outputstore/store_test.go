@@ -103,10 +103,10 @@ func TestCollect(t *testing.T) {
 		if _, err := dir.Put(t.Context(), half, strings.NewReader("kil"), objstore.Condition{}); err != nil || hasContent(t, s, "killed", 0) {
 			t.Fatalf("a part counts as a file: %v", err)
 		}
-		time.Sleep(2 * reuseTime)
+		time.Sleep(2 * ReuseTime)
 		mustPut(t, s, "twice")
 		mustPut(t, s, "relied on")
-		time.Sleep(reuseTime - time.Second)
+		time.Sleep(ReuseTime - time.Second)
 		since := time.Now()
 		mustPut(t, s, "made again")
 		if err := s.Put(t.Context(), digestOf("relied on"), iotest.ErrReader(io.ErrClosedPipe)); err != nil {
