@@ -76,7 +76,7 @@ func (o *keepOptions) givenJobs() int {
 
 func (o *keepOptions) register(f *pflag.FlagSet) {
 	durationFlag(f, &o.age, "keep-age", 30*24*time.Hour, "delete jobs and their output this long after they have ended, as in 12h or 90d")
-	f.IntVar(&o.jobs, "keep-jobs", 10_000, "keep at most this many ended jobs; if not given, up to 100000 for a day after AWS Batch jobs have ended")
+	f.IntVar(&o.jobs, "keep-jobs", 10_000, "keep this many ended jobs, besides pinned ones and those that schedules need; the longest series go first; if not given, up to 100000 for a day after AWS Batch jobs have ended")
 	o.jobsFlag = f.Lookup("keep-jobs")
 }
 

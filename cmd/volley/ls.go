@@ -206,6 +206,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 			{Name: "STARTED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StartedAt) }},
 			{Name: "STOPPED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StoppedAt) }},
 			{Name: "TAGS", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return strings.Join(assignments(j.GetTags()), " ") }},
+			{Name: "PINNED", Sparse: true, Cell: func(j *volleyv1.Job) string { return pinnedCell(j.GetPinned()) }},
 			{Name: "BEST", Right: true, Wide: true, Sparse: true, Cell: bestCell},
 			{Name: "REASON", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return why.Plain(j.GetStatusReason()) }},
 		},

@@ -35,9 +35,12 @@ checkpoints. Name the jobs, or select them with flags. Flags select among your o
 unless you are an operator.
 
 Results that another job has reused stay with that job, with their output, files and
-checkpoints, until it is deleted too. A job is kept if pinned checkpoints would go with
-it. Nodes that are not connected delete their files a week after they have reconnected.
-In a cluster, checkpoints stay unless --store or VOLLEY_STORE says where they are.`,
+checkpoints, until it is deleted too. A job is kept if it is pinned, or if pinned
+checkpoints would go with it.
+
+The space is freed within seconds, in the caches of nodes too. Nodes that are not connected
+delete logs and working directories a week after they have reconnected. Checkpoints in a
+store that the coordinator lacks stay unless --store or VOLLEY_STORE says where they are.`,
 		Example:           "  volley rm 3 4\n  volley rm --older-than 7d\n  volley rm --all --state failed --dry-run",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
@@ -150,7 +153,7 @@ func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, s
 	var withCheckpoints int // deleted jobs whose checkpoints could not be looked for
 	defer func() {
 		if withCheckpoints > 0 {
-			fmt.Fprintf(a.err, "the checkpoints of %s stay, because the workers' store is not known: `volley checkpoint gc --store STORE` deletes those that are not pinned\n",
+			fmt.Fprintf(a.err, "the checkpoints of %s stay if they are in a store that the coordinator lacks: `volley checkpoint gc --store STORE` deletes those that are not pinned\n",
 				render.Plural(withCheckpoints, "job"))
 		}
 	}()

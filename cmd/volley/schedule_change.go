@@ -139,7 +139,11 @@ func newScheduleRmCommand(a *app) *cobra.Command {
 		Short: "Remove schedules",
 		Long:  "Remove schedules with their queued runs. The jobs that they have submitted go on.",
 	}, func(ctx context.Context, s *session, name string) (string, error) {
-		return "removed", s.DeleteSchedule(ctx, name)
+		err := s.DeleteSchedule(ctx, name)
+		if err == nil && s.embedded != nil {
+			err = s.embedded.RemoveDeletedFiles(ctx)
+		}
+		return "removed", err
 	})
 }
 

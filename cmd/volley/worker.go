@@ -45,6 +45,7 @@ type workerOptions struct {
 	blockCache  string
 	blockShare  string
 	imageSpace  string
+	fileCache   string
 	mountRoots  []string
 	notices     spot.Config
 	tokenFile   string
@@ -119,6 +120,7 @@ end. It exits when it is drained and at SIGHUP. --gossip and --http are off by d
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
 	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; used to report the cost of interruptions")
 	f.StringVar(&o.store, "store", "", "`directory`, s3://BUCKET/PREFIX or coordinator, for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, else coordinator with --launch, else a directory below --data)")
+	f.StringVar(&o.fileCache, "file-cache", "", "`size` above which files and environments that no task uses are deleted from --data, as in 50GiB (default: a tenth of the disk)")
 	f.StringVar(&o.imageSpace, "image-space", "", "`size` above which container images that no job uses are deleted from --data, as in 200GiB (default: a fifth of the disk)")
 	f.StringArrayVar(&o.mountRoots, "allow-mount", nil, "`directory` of this node that jobs may mount in their images, with all below it; repeatable (default: none)")
 	f.StringVar(&o.blockCache, "checkpoint-cache", "", "`size` of the cache of restored checkpoints in --data, as in 50GiB; serves this worker and its peers (default: none)")
@@ -382,6 +384,12 @@ func (o *workerOptions) config() (*worker.Config, error) {
 		if c.BlockCache, err = render.ParseBytes(o.blockCache); err != nil {
 			return nil, usagef("--checkpoint-cache %q: %w", o.blockCache, err)
 		}
+	}
+	if o.fileCache != "" {
+		if c.FileCacheBytes, err = render.ParseBytes(o.fileCache); err != nil {
+			return nil, usagef("--file-cache %q: %w", o.fileCache, err)
+		}
+		c.FileCacheBytes = max(1, c.FileCacheBytes) // 0 would be the default
 	}
 	if o.imageSpace != "" {
 		if c.ImageBytes, err = render.ParseBytes(o.imageSpace); err != nil {
