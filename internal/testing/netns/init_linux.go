@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/rpc"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strconv"
@@ -234,8 +235,10 @@ func (s *service) Start(p *Proc, pid *int) error {
 	}
 	s.in.mu.Lock()
 	defer s.in.mu.Unlock()
+	// Environ keeps the last value of a name. For nil it would return our own variables.
+	env := (&exec.Cmd{Env: append([]string{}, p.Env...)}).Environ()
 	*pid, err = syscall.ForkExec(p.Args[0], p.Args, &syscall.ProcAttr{
-		Dir: p.Dir, Env: p.Env, Files: []uintptr{null.Fd(), out.Fd(), out.Fd()},
+		Dir: p.Dir, Env: env, Files: []uintptr{null.Fd(), out.Fd(), out.Fd()},
 		Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
