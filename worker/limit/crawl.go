@@ -246,8 +246,10 @@ func (c *crawler) readRules(ctx context.Context, at, agent string) (text, next s
 		_, hold := parseRefusal(resp, time.Now())
 		return "", "", hold, errors.New(resp.Status)
 	case s >= 300 && s < 400:
-		if u, err := resp.Location(); err == nil && (u.Scheme == "http" || u.Scheme == "https") {
-			return "", u.String(), keep, nil
+		if link, err := parseLenientURL(resp.Header.Get("Location")); err == nil && link.String() != "" {
+			if u := req.URL.ResolveReference(link); u.Scheme == "http" || u.Scheme == "https" {
+				return "", u.String(), keep, nil
+			}
 		}
 		return "", "", keep, nil
 	case s >= 400:

@@ -35,11 +35,14 @@ type linkRewriter func(u *url.URL) string
 // rewriteHeaderLinks rewrites the headers that clients follow. Other links are data, and stay.
 func rewriteHeaderLinks(resp *http.Response, rewrite linkRewriter) {
 	resolve := func(link string) string {
-		u, err := resp.Request.URL.Parse(link)
-		if err != nil || link == "" {
+		if link == "" {
 			return link
 		}
-		return cmp.Or(rewrite(u), link)
+		u, err := parseLenientURL(link)
+		if err != nil { // a client may still follow it, so a crawler gets a URL that it will refuse
+			u = &url.URL{Scheme: "http", Opaque: url.PathEscape(link)}
+		}
+		return cmp.Or(rewrite(resp.Request.URL.ResolveReference(u)), link)
 	}
 	for _, name := range []string{"Location", "Operation-Location", "Azure-Asyncoperation"} {
 		for i, link := range resp.Header[name] {
@@ -127,7 +130,7 @@ func listLinkReplacements(value json.RawMessage, path string, depth int, rewrite
 	case nextPathRE.MatchString(path):
 		var link string
 		_ = json.Unmarshal(value, &link)
-		if u, err := url.Parse(link); err == nil {
+		if u, err := parseLenientURL(link); err == nil {
 			quoted, _ := json.Marshal(rewrite(u))
 			if string(quoted) != `""` {
 				pairs = []string{string(value), string(quoted)}

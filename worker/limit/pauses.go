@@ -4,7 +4,6 @@ package limit
 
 import (
 	"cmp"
-	"net/url"
 	"strings"
 	"time"
 
@@ -74,7 +73,7 @@ func (ps *Pauses) OfRecord(limit string, values []string) *volleyv1.Pause {
 }
 
 func (ps *Pauses) ofPage(limit, address string) *volleyv1.Pause {
-	page, err := url.Parse(address)
+	page, err := parseLenientURL(address)
 	if err != nil || page.User != nil || !ps.Has(limit) {
 		return nil
 	}

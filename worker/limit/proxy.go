@@ -216,6 +216,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 	req = req.WithContext(ctx)
+	req.URL.RawPath = escapeStrayBytes(req.URL.RawPath)
 	if forward {
 		p.serveForward(w, req, t)
 		return

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"encoding/xml"
 	"io"
-	"net/url"
 	"strings"
 	"unicode/utf8"
 
@@ -78,7 +77,7 @@ func rewriteXMLToken(text, path string, rewrite linkRewriter) string {
 		path += ".next"
 	}
 	for _, m := range xmlLinkRE.FindAllStringSubmatch(text, -1) {
-		if u, err := url.Parse(m[2]); err == nil && nextPathRE.MatchString(strings.TrimSuffix(path+"."+m[1], ".")) {
+		if u, err := parseLenientURL(m[2]); err == nil && nextPathRE.MatchString(strings.TrimSuffix(path+"."+m[1], ".")) {
 			return strings.Replace(text, m[0], strings.TrimSuffix(m[0], m[2])+cmp.Or(rewrite(u), m[2]), 1)
 		}
 	}
