@@ -4,7 +4,6 @@ package limit
 
 import (
 	"container/list"
-	"crypto/rand"
 	"encoding/hex"
 	"net/http"
 	"net/http/cookiejar"
@@ -20,6 +19,9 @@ const (
 	// sessionPrefix begins the name of a cookie that identifies a client's jar. The rest of the name is random. So a
 	// client whose first requests overlap keeps all the sessions that they get.
 	sessionPrefix = "volley-session-"
+	// replacedPrefix begins the name of an entry of a siteJar that is not sent. Its value is a cookie of the program
+	// that the site has replaced or deleted, and which the client goes on sending.
+	replacedPrefix = "replaced-"
 	// maxCookieBytes bounds one Set-Cookie, maxJarBytes the cookies of one site, and maxStoreBytes all of a process.
 	maxCookieBytes, maxJarBytes, maxStoreBytes = 8 << 10, 256 << 10, 8 << 20
 	// cookieOverhead is about the bytes that a jar needs for a cookie besides its text.
@@ -36,6 +38,8 @@ type cookieStore struct {
 	jars  map[jarKey]*list.Element
 	byUse list.List // of *siteJar, the last used first
 	bytes int
+	// ownSent has each of the program's own cookies with each origin to which the program has sent it.
+	ownSent recentMap[bool]
 }
 
 type jarKey struct{ session, site string }
@@ -66,50 +70,45 @@ func cookieName(pair string) string {
 	return strings.TrimSpace(name)
 }
 
-// appendCookies appends the cookies for a page to pairs, except those whose names are there already.
-func (s *cookieStore) appendCookies(pairs, sessions []string, page *url.URL) []string {
+func hasNameOf(pair string) func(string) bool {
+	return func(other string) bool { return cookieName(other) == cookieName(pair) }
+}
+
+// admitOwnCookies returns those of the program's cookies that a page may get. If another host has led to the page
+// (bare), they are those that its origin has had before.
+func (s *cookieStore) admitOwnCookies(own []string, page *url.URL, bare bool) (admitted []string) {
+	for _, pair := range own {
+		rest := "://" + strings.ToLower(page.Host) + " " + pair
+		if !bare || s.ownSent.get(hashText(page.Scheme+rest)) || s.ownSent.get(hashText("http"+rest)) {
+			s.ownSent.put(hashText(page.Scheme+rest), true)
+			admitted = append(admitted, pair)
+		}
+	}
+	return admitted
+}
+
+// mergeCookies returns the program's own cookies and the site's for a page. Of two with one name, the later set wins.
+func (s *cookieStore) mergeCookies(own, sessions []string, page *url.URL) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	own = slices.Clone(own)
+	var stored []string
 	for _, session := range sessions {
-		e, earlier := s.jars[jarKey{session, siteOf(page)}], pairs
+		e, earlier := s.jars[jarKey{session, siteOf(page)}], stored
 		if e == nil {
 			continue
 		}
 		s.byUse.MoveToFront(e)
 		for _, c := range e.Value.(*siteJar).jar.Cookies(page) {
 			pair, _ := hex.DecodeString(c.Value) // takeCookies has encoded it
-			if !slices.ContainsFunc(earlier, func(other string) bool { return cookieName(other) == cookieName(string(pair)) }) {
-				pairs = append(pairs, string(pair))
+			if strings.HasPrefix(c.Name, replacedPrefix) {
+				own = slices.DeleteFunc(own, func(other string) bool { return other == string(pair) })
+			} else if !slices.ContainsFunc(earlier, hasNameOf(string(pair))) {
+				stored = append(stored, string(pair))
 			}
 		}
 	}
-	return pairs
-}
-
-// takeCookies stores the cookies of a page's response. It leaves copies that a program can read, as it must for a CSRF
-// token, under a path that no request has. basePath is that of the crawler's URL.
-func (s *cookieStore) takeCookies(h http.Header, sessions []string, page *url.URL, basePath string) {
-	lines := h.Values("Set-Cookie")
-	h.Del("Set-Cookie")
-	for _, line := range lines {
-		pair, attributes, _ := strings.Cut(line, ";")
-		pair = strings.TrimSpace(pair)
-		c, err := http.ParseSetCookie(hex.EncodeToString([]byte(cookieName(pair))) + "=" + hex.EncodeToString([]byte(pair)) + ";" + attributes)
-		if err != nil || len(line) > maxCookieBytes || !strings.Contains(pair, "=") || strings.HasPrefix(pair, sessionPrefix) {
-			continue
-		}
-		if len(sessions) == 0 {
-			sessions = []string{sessionPrefix + rand.Text()}
-			h.Add("Set-Cookie", sessions[0]+"=1; Path="+basePath)
-		}
-		for _, session := range sessions {
-			s.storeCookie(jarKey{session, siteOf(page)}, page, c)
-		}
-		scope := http.Cookie{Name: "x", Path: basePath + "/cookies/" + url.PathEscape(siteOf(page)), Expires: c.Expires, MaxAge: c.MaxAge}
-		if !strings.Contains(pair, ",") { // some clients would see two cookies, the first without the path
-			h.Add("Set-Cookie", pair+strings.TrimPrefix(scope.String(), "x="))
-		}
-	}
+	return append(own, slices.DeleteFunc(stored, func(pair string) bool { return slices.ContainsFunc(own, hasNameOf(pair)) })...)
 }
 
 func (s *cookieStore) storeCookie(key jarKey, page *url.URL, c *http.Cookie) {

@@ -5,6 +5,7 @@ package limit
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
@@ -90,6 +91,8 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		r.spacing = min(v.Delay, maxSpacing)
 	}
+	_, basePath, _ := strings.Cut(strings.TrimPrefix(c.base, "http://"), "/")
+	r.cookies.basePath, r.cookies.sessions, r.cookies.own = "/"+basePath, sessions, c.cookies.admitOwnCookies(ownCookies, page, bare)
 	r.completeProxy(&httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL, pr.Out.Host = page, ""
@@ -100,17 +103,11 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			}
 			if bare {
 				h.Del("Authorization")
-				ownCookies = nil
-			}
-			h.Del("Cookie")
-			if pairs := c.cookies.appendCookies(ownCookies, sessions, page); len(pairs) > 0 {
-				h.Set("Cookie", strings.Join(pairs, "; "))
 			}
 		},
 		ModifyResponse: func(resp *http.Response) error {
 			resp.Header.Del(urlHeader)
-			_, basePath, _ := strings.Cut(strings.TrimPrefix(c.base, "http://"), "/")
-			c.cookies.takeCookies(resp.Header, sessions, page, "/"+basePath)
+			resp.Header["Set-Cookie"] = r.cookies.forClient
 			c.rewriteLinks(resp, page, bare, hasCredentials)
 			return nil
 		},
@@ -134,7 +131,10 @@ func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 }
 
 func (c *crawler) routeTo(page *url.URL) *route {
-	return &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.crawlTransport}
+	return &route{
+		proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.crawlTransport,
+		cookies: &requestCookies{store: &c.cookies, page: page},
+	}
 }
 
 // rewriteLinks makes redirects, and headers that link to other pages, lead through the proxy again.
@@ -210,12 +210,7 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 func (c *crawler) fetchRules(ctx context.Context, at, agent string) (text string, keep time.Duration, err error) {
 	for range 1 + maxRobotsRedirects {
 		var next string
-		for range maxTries {
-			text, next, keep, err = c.readRules(ctx, at, agent)
-			if err == nil || keep <= 0 { // else the next permit comes after the pause, and no page fails because of it
-				break
-			}
-		}
+		text, next, keep, err = c.readRulesWithRetries(ctx, at, agent)
 		if err != nil || next == "" {
 			return text, keep, err
 		}
@@ -224,17 +219,44 @@ func (c *crawler) fetchRules(ctx context.Context, at, agent string) (text string
 	return "", maxRobotsTTL, nil // as if there were none
 }
 
-func (c *crawler) readRules(ctx context.Context, at, agent string) (text, next string, keep time.Duration, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+// readRulesWithRetries retries more than a route does, such as a 500 or half a body: all pages of the host depend on it.
+func (c *crawler) readRulesWithRetries(ctx context.Context, at, agent string) (text, next string, keep time.Duration, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, http.NoBody)
 	if err != nil {
 		return "", "", 0, err
 	}
 	req.Header.Set("User-Agent", agent)
 	r := c.routeTo(req.URL)
-	r.tries = 1 // all requests for the site wait for this one
-	resp, err := r.RoundTrip(req)
+	r.tries = 1
+	for try := 1; ; try++ {
+		text, next, keep, err = readRules(r, req)
+		if err == nil || try == maxTries || !mayPassSoon(err) {
+			return text, next, keep, err
+		}
+		if err := r.sleep(ctx, r.backoffAfter(try)); err != nil { // a pause that the site has asked for delays the next permit
+			return "", "", 0, err
+		}
+	}
+}
+
+// mayPassSoon reports whether a request for robots.txt is worth another try. Dead hosts must not slow a crawl down.
+func mayPassSoon(err error) bool {
+	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
+		return false
+	}
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+		return false
+	}
+	_, refused := errors.AsType[*RefusedError](err)
+	_, wrong := errors.AsType[*requestError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return !refused && !wrong && !untrusted && !errors.Is(err, context.Canceled)
+}
+
+func readRules(r *route, req *http.Request) (text, next string, keep time.Duration, err error) {
+	ctx, cancel := context.WithCancel(req.Context())
+	defer cancel()
+	resp, err := r.RoundTrip(req.Clone(ctx))
 	if err != nil {
 		return "", "", 0, err
 	}

@@ -393,3 +393,26 @@ func TestForget(t *testing.T) {
 		t.Errorf("%d sites of %d bytes, counted as %d", len(o.entries), sum, o.size)
 	}
 }
+
+func TestOneFailureOfRobotsFailsNoPage(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(http.ResponseWriter){
+		"500":    func(w http.ResponseWriter) { w.WriteHeader(500) },
+		"429":    func(w http.ResponseWriter) { w.WriteHeader(429) },
+		"closed": func(http.ResponseWriter) { panic(http.ErrAbortHandler) },
+		"cut": func(w http.ResponseWriter) {
+			w.Header().Set("Content-Length", "99")
+			fmt.Fprint(w, "User-agent: *")
+		},
+	} {
+		var asked atomic.Int64
+		x := newWeb(t, &fakeTaker{}, func(w http.ResponseWriter, _ *http.Request) {
+			if asked.Add(1) == 1 {
+				fail(w)
+			}
+		})
+		if resp, text := fetch(t, x.client, "GET", x.base+"/http://a.test/a", ""); resp.StatusCode != 200 || asked.Load() != 3 {
+			t.Errorf("%s: %s %s after %d requests", name, resp.Status, text, asked.Load())
+		}
+	}
+}

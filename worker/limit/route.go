@@ -36,6 +36,7 @@ type route struct {
 	spacing   time.Duration
 	transport *http.Transport // nil: that of the proxy
 	tries     int             // 0: maxTries
+	cookies   *requestCookies
 }
 
 // completeProxy sets the fields that all reverse proxies have in common.
@@ -143,13 +144,18 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 		if pause > 0 {
 			pause = min(pause, holdPropagation) // after that the limit itself delays the next permit, until the hold ends or is lifted
 		} else {
-			pause = r.proxy.retryBackoff << (try - 1)
-			pause = pause/2 + rand.N(pause)
+			pause = r.backoffAfter(try)
 		}
 		if err := r.sleep(req.Context(), pause); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// backoffAfter returns the pause after a try, counted from 1, if the upstream has named none.
+func (r *route) backoffAfter(try int) time.Duration {
+	pause := r.proxy.retryBackoff << (try - 1)
+	return pause/2 + rand.N(pause)
 }
 
 // reportResponse signals throttling to the limit, and returns whether the request may be retried and
@@ -201,6 +207,9 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 	}
 	out := req.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{GotConn: c.gotConn}))
 	b.attachTo(out)
+	if r.cookies != nil {
+		r.cookies.setCookieHeader(out)
+	}
 	if !isIdempotent(req) {
 		r.requester.Waits.noteWrite()
 	}
@@ -214,6 +223,9 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 	}
 	if p, ok := c.permit.(latencyPermit); ok && p.WantsLatency() {
 		r.requester.sendSignal(r.limit, Signal{Took: time.Since(c.begun), Failed: resp.StatusCode/100 != 2, Key: r.key})
+	}
+	if r.cookies != nil {
+		r.cookies.takeCookies(resp.Header)
 	}
 	c.wrapResponseBody(resp)
 	return resp, nil
