@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -39,8 +40,10 @@ type Job struct {
 	downloads   transfers // of its inputs
 	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
 	// for all its records, so shards are postponed whole.
-	crawlLimit       string
-	shardIsOneResult atomic.Bool
+	crawlLimit        string
+	shardIsOneResult  atomic.Bool
+	blockedPages      limit.BlockedPages
+	postponedAttempts postponedAttempts
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.
 	warnedOfGPUs atomic.Bool
 	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the

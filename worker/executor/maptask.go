@@ -648,7 +648,11 @@ func (m *mapTask) mayLeaveOut() bool {
 	if m.failure != nil {
 		exitCode = m.failure.ExitCode
 	}
-	return m.mayBeFinal(exitCode) || int64(m.task.Attempt) >= int64(m.task.Spec.GetRetry().GetAttempts())
+	charged := int64(m.task.Attempt)
+	if job := m.task.job; job != nil { // an adopted task may have none
+		charged -= int64(job.postponedAttempts.countBefore(m.task))
+	}
+	return m.mayBeFinal(exitCode) || charged >= int64(m.task.Spec.GetRetry().GetAttempts())
 }
 
 // mayBeFinal reports whether a retry rule may end the task after an exit code.

@@ -9,7 +9,7 @@ import (
 )
 
 // postponer keeps the records of paused sites out of one attempt of a crawl's task, and decides how that attempt
-// is reported. It goes by the URLs in a record. Where they do not tell, see Task.StopForPause.
+// is reported. It goes by the URLs in a record, and by what Task.StopForPause has noted of earlier attempts.
 type postponer struct {
 	m *mapTask
 	// pause is the first to end of those for which records are held back.
@@ -22,17 +22,9 @@ func (p *postponer) findPaused(offsets []sharding.Run) (paused sharding.Set, fir
 	if !pauses.Has(limit) {
 		return paused, nil
 	}
-	var values []string
 	for offset := range records.All(offsets) {
-		point, err := p.m.slot.namingReader().Point(p.m.tracker.Record(offset))
-		if err != nil {
-			continue // the attempt reports it
-		}
-		values = values[:0]
-		for _, v := range point.All() {
-			values = append(values, v.String())
-		}
-		if pause := pauses.OfRecord(limit, values); pause != nil {
+		columns, values := p.readRecord(offset)
+		if pause := p.m.task.job.blockedPages.PauseOfRecord(pauses, limit, columns, values); pause != nil {
 			paused.Add(offset)
 			if first == nil || pause.GetUntil() < first.GetUntil() {
 				first = pause
@@ -40,6 +32,29 @@ func (p *postponer) findPaused(offsets []sharding.Run) (paused sharding.Set, fir
 		}
 	}
 	return paused, first
+}
+
+func (p *postponer) readRecord(offset uint64) (columns, values []string) {
+	point, err := p.m.slot.namingReader().Point(p.m.tracker.Record(offset))
+	if err != nil {
+		return nil, nil // the attempt reports it
+	}
+	for column, v := range point.All() {
+		columns, values = append(columns, column), append(values, v.String())
+	}
+	return columns, values
+}
+
+// learnFetchedColumn goes by the first unanswered record with a blocked page. Later ones may only have been found on it.
+func (p *postponer) learnFetchedColumn() {
+	job, pauses := p.m.task.job, p.m.slot.p.Pauses.Load()
+	for offset := range records.All(p.m.tracker.Pending()) {
+		columns, values := p.readRecord(offset)
+		learned := job.blockedPages.LearnColumn(pauses, job.crawlLimit, columns, values)
+		if learned {
+			return
+		}
+	}
 }
 
 // holdBack is called before the first process. If it returns true, none is to run, and r is the task's result.
@@ -50,6 +65,7 @@ func (p *postponer) holdBack(r *Result) (isOver bool) {
 	}
 	pending := m.tracker.Pending()
 	paused, pause := p.findPaused(pending)
+	m.task.heldBack.Store(paused.Len())
 	switch {
 	case pause == nil:
 		return false
@@ -74,6 +90,7 @@ func (p *postponer) settle(r *Result) {
 	switch {
 	case r.Lost || r.Abandoned:
 	case stoppedFor != nil && !r.succeeded():
+		p.learnFetchedColumn()
 		if _, named := p.findPaused(m.tracker.Pending()); m.tracker.Len() > 1 && (named != nil || task.Fused) {
 			stoppedFor = nil // the next attempt does its other records
 		}
@@ -87,5 +104,8 @@ func (p *postponer) settle(r *Result) {
 			}
 		}
 		r.setPostponed(p.pause)
+	}
+	if m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && m.task.job != nil && m.task.job.crawlLimit != "" {
+		m.task.job.postponedAttempts.noteResult(m.task, r)
 	}
 }

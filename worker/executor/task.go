@@ -88,6 +88,7 @@ type Task struct {
 	// workSavedAt is the clock.Moment at which a task of a crawl began, or last reported records; 0: it is none.
 	workSavedAt atomic.Int64
 	stoppedFor  atomic.Pointer[volleyv1.Pause] // see StopForPause
+	heldBack    atomic.Uint64                  // how many of its records this attempt leaves for later
 
 	mu      sync.Mutex
 	stopped bool
@@ -200,6 +201,8 @@ const (
 	maxRepeatedWork = 30 * time.Second
 	// maxStoppedAttempt is the last attempt that it stops. Later ones wait, or a record that always runs into a pause would never end.
 	maxStoppedAttempt = 8
+	// maxExtraStops bounds the attempts that are added to that: it may have taken one to find each record that is held back.
+	maxExtraStops = 1000
 )
 
 func (t *Task) noteWorkSaved() {
@@ -216,10 +219,12 @@ func (t *Task) StopForPause(pauses *limit.Pauses) bool {
 		return t.stoppedFor.Load() != nil
 	}
 	pause := waits.AwaitedPause(pauses)
-	if !pauses.Postpones(pause) || t.Attempt > maxStoppedAttempt || clock.Since(savedAt) > maxRepeatedWork || waits.WroteSince(savedAt) {
+	lastAttempt := maxStoppedAttempt + min(t.heldBack.Load(), maxExtraStops)
+	if !pauses.Postpones(pause) || uint64(t.Attempt) > lastAttempt || clock.Since(savedAt) > maxRepeatedWork || waits.WroteSince(savedAt) {
 		return false
 	}
 	const reason = "a site has asked for a pause"
+	t.job.blockedPages.NoteOpenPages(waits, pauses, pause)
 	t.stoppedFor.Store(pause)
 	t.Stop(reason)
 	t.Kill(reason) // with a grace period, the program might report the broken request as the record's error

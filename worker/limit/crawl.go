@@ -53,6 +53,8 @@ type crawler struct {
 	// foreignHosts are those that only a redirect has led to, and ownHosts those that the program has named before
 	// that. A foreign one may not ask for credentials: the client would answer with those of the first.
 	foreignHosts, ownHosts recentHosts
+	// firstPages has, for the target of a redirect that is yet to be followed, the page at which its chain began.
+	firstPages recentMap[textHash]
 }
 
 func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -71,7 +73,9 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if agent == "" || libraryRE.MatchString(agent) {
 		agent = c.agent
 	}
-	r := c.routeTo(page)
+	r, first := c.routeTo(page), cmp.Or(c.firstPages.get(hashPage(page)), hashPage(page))
+	c.firstPages.put(hashPage(page), 0)
+	defer c.requester.Waits.noteOpenPage(openPage{first, r.key})()
 	if page.Path != robotsPath {
 		name := robots.CrawlerName(agent)
 		rules, err := c.rulesFor(req.Context(), page, agent)
@@ -108,7 +112,7 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		ModifyResponse: func(resp *http.Response) error {
 			resp.Header.Del(urlHeader)
 			resp.Header["Set-Cookie"] = r.cookies.forClient
-			c.rewriteLinks(resp, page, bare, hasCredentials)
+			c.rewriteLinks(resp, page, first, bare, hasCredentials)
 			return nil
 		},
 	}).ServeHTTP(w, req)
@@ -138,13 +142,16 @@ func (c *crawler) routeTo(page *url.URL) *route {
 }
 
 // rewriteLinks makes redirects, and headers that link to other pages, lead through the proxy again.
-func (c *crawler) rewriteLinks(resp *http.Response, page *url.URL, bare, hasCredentials bool) {
+func (c *crawler) rewriteLinks(resp *http.Response, page *url.URL, first textHash, bare, hasCredentials bool) {
 	if !bare && !c.foreignHosts.has(hostPort(page)) {
 		c.ownHosts.add(hostPort(page))
 	} else if !c.ownHosts.has(hostPort(page)) {
 		resp.Header.Del("Www-Authenticate")
 	}
 	rewriteHeaderLinks(resp, func(u *url.URL) string {
+		if resp.StatusCode/100 == 3 {
+			c.firstPages.put(hashPage(u), first)
+		}
 		switch leaves := !keepsCredentials(page, u); {
 		case u.Scheme != "http" && u.Scheme != "https":
 			return ""

@@ -33,6 +33,7 @@ type web struct {
 	// passed is by how much the crawler's clock has been moved.
 	passed atomic.Int64
 	client *http.Client
+	waits  Waits
 }
 
 func newWeb(t *testing.T, f Taker, sites http.HandlerFunc) *web {
@@ -54,7 +55,7 @@ func newWeb(t *testing.T, f Taker, sites http.HandlerFunc) *web {
 	w.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	p.robots.now = func() time.Time { return time.Now().Add(time.Duration(w.passed.Load())) }
 	way := &ProxyRoute{Limit: "web", Agent: "volley-crawler/1 (+a@b)"}
-	if _, _, err := p.Open(Requester{Taker: f, Job: 3}, []*ProxyRoute{way}); err != nil {
+	if _, _, err := p.Open(Requester{Taker: f, Job: 3, Waits: &w.waits}, []*ProxyRoute{way}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

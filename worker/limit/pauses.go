@@ -74,10 +74,18 @@ func (ps *Pauses) OfRecord(limit string, values []string) *volleyv1.Pause {
 
 func (ps *Pauses) ofPage(limit, address string) *volleyv1.Pause {
 	page, err := parseLenientURL(address)
-	if err != nil || page.User != nil || !ps.Has(limit) {
+	if err != nil || page.User != nil {
 		return nil
 	}
-	if p := ps.byLimit[limit][siteOf(page)]; ps.Postpones(p) {
+	return ps.ofSite(limit, siteOf(page))
+}
+
+// ofSite returns the pause for which the records of a site are postponed, or nil.
+func (ps *Pauses) ofSite(limit, site string) *volleyv1.Pause {
+	if !ps.Has(limit) {
+		return nil
+	}
+	if p := ps.byLimit[limit][site]; ps.Postpones(p) {
 		return p
 	}
 	return nil

@@ -50,3 +50,36 @@ func TestPauseAtRobotsFailsNoPage(t *testing.T) {
 		t.Error(resp.Status, text)
 	}
 }
+
+func TestBlockedPagesAreTracedToTheirRecords(t *testing.T) {
+	t.Parallel()
+	pause := &volleyv1.Pause{Limit: "web", Key: "busy.test", Until: 3_600_000}
+	pauses := NewPauses(&volleyv1.Pauses{MayPostpone: true, Pauses: []*volleyv1.Pause{pause}})
+	var blocked BlockedPages
+	var waits atomic.Pointer[Waits]
+	x := newWeb(t, &fakeTaker{}, func(w http.ResponseWriter, req *http.Request) {
+		if req.Host == pause.GetKey() {
+			blocked.NoteOpenPages(waits.Load(), pauses, pause)
+		}
+		obedientSite(w, req)
+	})
+	waits.Store(&x.waits)
+	x.client.CheckRedirect = nil
+	const page = "http://a.test/é?to=http://b.test/?to=http://busy.test/"
+	fetch(t, x.client, "GET", x.base+"/"+page, "")
+	columns := []string{"found_on", "url"}
+	if !blocked.LearnColumn(pauses, "web", columns, []string{"http://a.test/", page + "#top"}) {
+		t.Fatal("the record is not recognized")
+	}
+	for record, want := range map[string]*volleyv1.Pause{
+		"http://a.test/ " + page:                pause,
+		"http://a.test/ http://busy.test/other": pause,
+		"http://busy.test/ http://a.test/other": nil,
+		page + " http://a.test/":                nil,
+	} {
+		values := strings.Fields(record)
+		if got, later := blocked.PauseOfRecord(pauses, "web", columns, values), blocked.PauseOfRecord(nil, "web", columns, values); got != want || later != nil {
+			t.Errorf("%s: %v, and after the pause %v", record, got, later)
+		}
+	}
+}

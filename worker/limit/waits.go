@@ -20,6 +20,7 @@ type Waits struct {
 	limits  []limitWaits           // with waits or slots
 	asked   [][]*volleyv1.LimitUse // by each request that waits
 	wroteAt clock.Moment           // see WroteSince
+	pages   []openPage
 	paused  bool
 	forward func(paused bool) // nil: none
 }
@@ -82,6 +83,28 @@ func (w *Waits) noteWrite() {
 		defer w.mu.Unlock()
 		w.wroteAt = clock.Now()
 	}
+}
+
+// noteOpenPage lists p until end is called.
+func (w *Waits) noteOpenPage(p openPage) (end func()) {
+	if w == nil {
+		return func() {}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pages = append(w.pages, p)
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		at := slices.Index(w.pages, p)
+		w.pages = slices.Delete(w.pages, at, at+1)
+	}
+}
+
+func (w *Waits) listOpenPages() []openPage {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.pages)
 }
 
 // noteWait counts a wait for the limits until end is called.
