@@ -13,6 +13,13 @@ import (
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
+// fetchProgram fetches the url of each record.
+const fetchProgram = `import json, os, sys, urllib.request
+for record in map(json.loads, sys.stdin):
+    urllib.request.urlopen(os.environ["VOLLEY_CRAWL_URL"] + "/" + record["url"])
+    print(json.dumps(record), flush=True)
+`
+
 // pausingSite asks for an hour's pause while paused is set, and counts the pages that it serves.
 type pausingSite struct {
 	url    string
@@ -56,11 +63,7 @@ func TestPauseHoldsUpNothingElse(t *testing.T) {
 	busy, well := newPausingSite(t), newPausingSite(t)
 	busy.paused.Store(true)
 	c.write("pages.jsonl", fmt.Sprintf(strings.Repeat(`{"url": "%s/%d"}`+"\n", 4), busy.url, 1, well.url, 2, busy.url, 3, well.url, 4))
-	c.write("fetch.py", `import json, os, sys, urllib.request
-for record in map(json.loads, sys.stdin):
-    urllib.request.urlopen(os.environ["VOLLEY_CRAWL_URL"] + "/" + record["url"])
-    print(json.dumps(record), flush=True)
-`)
+	c.write("fetch.py", fetchProgram)
 	const crawl = "env: {VOLLEY_CRAWL: web}\nreuse: false\n"
 	jobs := []struct{ name, file, reason string }{
 		{"shards", crawl + "run: python3 fetch.py < {records} > $VOLLEY_RESULTS\nmap: {over: pages.jsonl, shard: {rows: 2}}", "2 tasks wait for " + busy.url[len("http://"):]},
@@ -86,5 +89,37 @@ for record in map(json.loads, sys.stdin):
 	}
 	if busy.served.Load() != 6 || well.served.Load() != 4 {
 		t.Errorf("the sites have served %d and %d pages, want 6 and 4", busy.served.Load(), well.served.Load())
+	}
+}
+
+// TestRedirectsToAPausedSite has more such records in a shard than a task has attempts that may be stopped.
+//
+//test:system
+func TestRedirectsToAPausedSite(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.startCoordinator()
+	c.client(t.Context())
+	c.startWorker("w", "--cpus", "2")
+	awaitOutput(t, c, "web", "limit", "create", "web", "--per-key", "--rate", "100/1s")
+	busy, well := newPausingSite(t), newPausingSite(t)
+	busy.paused.Store(true)
+	mux := http.NewServeMux()
+	mux.Handle("/moved/", http.RedirectHandler(busy.url, http.StatusFound))
+	links := httptest.NewServer(mux)
+	t.Cleanup(links.Close)
+	var table strings.Builder
+	for i := range 9 {
+		fmt.Fprintf(&table, "%s/moved/%d,%s\n", links.URL, i, well.url)
+	}
+	c.write("pages.csv", "url,found_on\n"+table.String()+well.url+"/a,"+busy.url+"\n")
+	c.write("fetch.py", fetchProgram)
+	awaitOutput(t, c, "", "submit", c.write("crawl.yaml", "env: {VOLLEY_CRAWL: web}\nrun: python3 fetch.py\nmap: {over: pages.csv, serve: lines, shard: {rows: 10}}"))
+	waittest.Until(t, "the page of the other site", func() bool { return well.served.Load() > 0 })
+	busy.paused.Store(false)
+	awaitOutput(t, c, "web", "limit", "resume", "web")
+	awaitOutput(t, c, "has succeeded", "why", "crawl")
+	if busy.served.Load() != 9 || well.served.Load() != 1 {
+		t.Errorf("the sites have served %d and %d pages, want 9 and 1", busy.served.Load(), well.served.Load())
 	}
 }
