@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // besideSet is a program beside a task, with pipes.
@@ -92,15 +94,17 @@ func TestBeside(t *testing.T) {
 		if err := <-runBeside(t, r, task, Beside{Args: []string{"no-such-program"}}).failed; err == nil || !strings.Contains(err.Error(), "no-such-program") {
 			t.Errorf("%v", err)
 		}
-		// What has left its group and session is killed with it.
-		s = runBeside(t, r, task, Beside{Line: `setsid sh -c 'echo $$; exec sleep 1000' & echo; read -r x; exit 0`})
+		// What has left its group and session is killed with it. It calls no exec, during which it would show no environment.
+		s = runBeside(t, r, task, Beside{Line: `setsid sh -c 'echo $$; kill -STOP $$' & echo; read -r x; exit 0`})
 		pids := []string{line(t, s.out), line(t, s.out)}
 		escaped := pids[0] + pids[1]
 		_ = s.in.Close()
 		<-s.ended
-		if pid := parseNumber([]byte(escaped)); pid <= 0 || !gone(int(pid)) {
-			t.Errorf("process %s lives on", escaped)
+		stray := int(parseNumber([]byte(escaped)))
+		if stray <= 0 {
+			t.Fatalf("%q is no process", escaped)
 		}
+		waittest.Until(t, "the end of process "+escaped, func() bool { return gone(stray) })
 		// What runs beside it ends with the task.
 		s = runBeside(t, r, task, Beside{Line: `trap '' TERM; echo $$; while :; do sleep 1000; done`})
 		pid := pidLine(t, s.out)

@@ -207,7 +207,7 @@ echo the shell goes on`))
 	})
 	t.Run("signal does not decide the result", func(t *testing.T) {
 		t.Parallel()
-		task, out, results := start(t, r, shell("trap 'echo got; exit 0' USR1; echo ready; sleep 1000 & wait"))
+		task, out, results := start(t, r, shell("trap 'echo got; exit 0' USR1; echo ready; while :; do sleep 0.01; done"))
 		line(t, out)
 		task.Signal(syscall.SIGUSR1)
 		if s := line(t, out); s != "got" {
