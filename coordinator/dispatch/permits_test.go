@@ -31,6 +31,9 @@ type asked struct {
 	n     int
 }
 
+// Leading is false, so that the announcer of pauses does not ask too.
+func (*asked) Leading() bool { return false }
+
 func (a *asked) View(_ context.Context, f func(*state.State)) error {
 	a.n++
 	f(a.state)
