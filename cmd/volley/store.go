@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -80,13 +81,29 @@ func storeLabels(getenv func(string) string, where string) []*volleyv1.Label {
 	return []*volleyv1.Label{{Key: builtin.StoreLabel, Value: dir}}
 }
 
-// storedLogs returns a coordinator's reader of the store. It opens the store when it is first needed, so that
+// storedLogs returns a coordinator's reader of the store. It does not wait for the store, so that
 // the coordinator starts without it.
 func storedLogs(getenv func(string) string, where string) *logs.StoreReader {
 	if cmp.Or(where, getenv(storeVariable)) == "" || namesCoordinatorStore(getenv, where) {
 		return &logs.StoreReader{}
 	}
-	return &logs.StoreReader{OpenStore: func(ctx context.Context) (objstore.Store, error) { return openStore(ctx, getenv, where) }}
+	// All users share a directory, which is opened early, so that they notice an unmount before their first use.
+	var shared atomic.Pointer[objstore.Dir]
+	open := func(ctx context.Context) (objstore.Store, error) {
+		if shared.Load() == nil {
+			store, err := openStore(ctx, getenv, where)
+			dir, ok := store.(*objstore.Dir)
+			if err != nil || !ok {
+				return store, err
+			}
+			shared.CompareAndSwap(nil, dir)
+		}
+		return shared.Load(), nil
+	}
+	if !strings.HasPrefix(cmp.Or(where, getenv(storeVariable)), "s3:") {
+		go open(context.Background()) //nolint:errcheck // the first use tries again
+	}
+	return &logs.StoreReader{OpenStore: open}
 }
 
 // storeProbeTimeout bounds a worker's check of its store at start.

@@ -42,7 +42,8 @@ const staleAfter = time.Hour
 // nfs(5)). Conditions are evaluated on the server: by a hard link, or by reading the object under a
 // lock.
 type Dir struct {
-	root string
+	root  string
+	guard rootGuard
 	// link is os.Link; tests take it away, as some file systems do.
 	link  func(from, to string) error
 	gates [lockCount]chan struct{}
@@ -64,7 +65,7 @@ func OpenDirAsIs(root string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{root: root, link: os.Link}
+	d := &Dir{root: root, guard: rootGuard{path: root}, link: os.Link}
 	for i := range d.gates {
 		d.gates[i] = make(chan struct{}, 1)
 	}
@@ -75,6 +76,7 @@ func OpenDirAsIs(root string) (*Dir, error) {
 	if !info.IsDir() {
 		return nil, fmt.Errorf("open %s: %w: it is not a directory", root, ErrNoBucket)
 	}
+	d.guard.adoptRoot(info)
 	return d, nil
 }
 
@@ -163,8 +165,10 @@ func (d *Dir) wrapError(op, key string, err error) error {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		kind = ErrDenied
 	case errors.Is(err, fs.ErrNotExist):
-		if _, gone := os.Stat(d.root); errors.Is(gone, fs.ErrNotExist) {
-			return fmt.Errorf("%s %s: %w", op, d.path(key), ErrNoBucket)
+		if rootErr := d.guard.checkRoot(); errors.Is(rootErr, fs.ErrNotExist) {
+			err = ErrNoBucket
+		} else if errors.Is(rootErr, errOtherRoot) {
+			err = rootErr
 		}
 	}
 	if kind == nil {
@@ -219,6 +223,9 @@ func (d *Dir) PutStream(ctx context.Context, key string, body io.Reader, cond Co
 	if err := errors.Join(CheckKey(key), cond.Check()); err != nil {
 		return Object{}, err
 	}
+	if err := d.guard.checkRoot(); err != nil {
+		return Object{}, d.wrapError("put", key, err)
+	}
 	temp := filepath.Join(d.root, tempFolder, rand.Text())
 	defer os.Remove(temp)
 	obj, err := d.writeTemp(ctx, temp, body)
@@ -238,13 +245,14 @@ func (d *Dir) PutStream(ctx context.Context, key string, body io.Reader, cond Co
 	}
 	switch {
 	case err == nil:
-		err = syncFolder(filepath.Dir(path))
+		err = errors.Join(syncFolder(filepath.Dir(path)), d.guard.checkRoot())
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrExist):
 		err = errKeyIsFolder
 	}
 	if err != nil {
 		return Object{}, d.wrapError("put", key, err)
 	}
+	d.guard.noteWritten(key)
 	return obj, nil
 }
 
@@ -377,12 +385,17 @@ func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] 
 			yield(Object{}, err)
 			return
 		}
-		if _, err := os.Stat(d.root); err != nil {
+		if err := d.guard.checkRoot(); err != nil {
 			yield(Object{}, d.wrapError("list", prefix, err))
 			return
 		}
 		folder, _ := path.Split(prefix)
-		d.walk(ctx, folder, prefix, yield)
+		if !d.walk(ctx, folder, prefix, yield) {
+			return
+		}
+		if err := d.guard.checkRoot(); err != nil { // the list may be cut short
+			yield(Object{}, d.wrapError("list", prefix, err))
+		}
 	}
 }
 
@@ -459,7 +472,7 @@ func (d *Dir) Delete(ctx context.Context, keys ...string) error {
 func (d *Dir) remove(ctx context.Context, key string) error {
 	file := d.path(key)
 	if _, err := os.Lstat(file); err != nil {
-		if _, err := os.Stat(d.root); err != nil {
+		if err := d.guard.checkRoot(); err != nil {
 			return err
 		}
 		if errors.Is(notFound(err), ErrNotFound) {

@@ -242,3 +242,38 @@ func TestDirFolders(t *testing.T) {
 		}
 	}
 }
+
+// TestDirUnmounted swaps directories under a path, as mounts do.
+func TestDirUnmounted(t *testing.T) {
+	t.Parallel()
+	root, mountPoint, store, copied := filepath.Join(t.TempDir(), "root"), t.TempDir(), t.TempDir(), t.TempDir()
+	if err := errors.Join(os.Symlink(mountPoint, root), os.Mkdir(store+"/old", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	d := openDir(t, root)
+	mountAndUse := func(dir string, want error) {
+		t.Helper()
+		if err := errors.Join(os.Remove(root), os.Symlink(dir, root)); err != nil {
+			t.Fatal(err)
+		}
+		_, put := d.Put(t.Context(), "a/b", strings.NewReader("x"), objstore.Condition{})
+		body, _, get := d.Get(t.Context(), "a/b", 0, -1)
+		if get == nil {
+			body.Close()
+		}
+		_, list := objstore.SumBytes(t.Context(), d, "a/")
+		for what, err := range map[string]error{"put": put, "get": get, "list": list, "delete": d.Delete(t.Context(), "a/c")} {
+			if !errors.Is(err, want) || errors.Is(err, objstore.ErrNotFound) {
+				t.Errorf("%s: got %v, want %v", what, err, want)
+			}
+		}
+	}
+	mountAndUse(store, nil) // later than the process has started
+	mountAndUse(mountPoint, objstore.ErrNoBucket)
+	if err := errors.Join(os.Mkdir(mountPoint+"/a", 0o755), os.CopyFS(copied, os.DirFS(store))); err != nil {
+		t.Fatal(err)
+	}
+	mountAndUse(mountPoint, objstore.ErrNoBucket) // another process has written there
+	mountAndUse(store, nil)
+	mountAndUse(copied, nil)
+}
