@@ -83,7 +83,7 @@ type blockStore struct {
 	// nextGeneration is the first usable generation of each condemned name, as of condemnedReadAt.
 	nextGeneration  map[sum]uint32
 	condemnedReadAt time.Time
-	// opens counts the histories that were opened, and condemnedAsOf is that count when the list was read.
+	// opens counts the calls of forgetLookups, and condemnedAsOf is that count when the list was read.
 	opens, condemnedAsOf uint64
 }
 
@@ -162,7 +162,7 @@ func (b *blockStore) isUsable(ctx context.Context, want block) (bool, error) {
 	return there, err
 }
 
-// refreshCondemned reads the condemned names again if they are older than lookupValidFor, or than noteOpen.
+// refreshCondemned reads the condemned names again if they are older than lookupValidFor, or than forgetLookups.
 func (b *blockStore) refreshCondemned(ctx context.Context) error {
 	b.mu.Lock()
 	opens := b.opens
@@ -192,11 +192,13 @@ func (b *blockStore) refreshCondemned(ctx context.Context) error {
 	return nil
 }
 
-// noteOpen has the condemned names read again for a history that was just opened: see DeleteUnusedBlocks.
-func (b *blockStore) noteOpen() {
+// forgetLookups has blocks looked up and the condemned names read again: after a loss, and for a history that was just
+// opened, which cannot tell what the store has lost before. See also DeleteUnusedBlocks.
+func (b *blockStore) forgetLookups() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.opens++
+	clear(b.found)
 }
 
 const (

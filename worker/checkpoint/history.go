@@ -26,6 +26,8 @@ type History struct {
 	head    *checkpointv1.Head
 	// headUncertain is set after a failed write of the head, which may have been applied all the same.
 	headUncertain bool
+	// lost is the newest checkpoint that has vanished from the store during this attempt, or nil.
+	lost *checkpointv1.Commit
 
 	*scanner
 	stored    storedFiles
@@ -50,7 +52,9 @@ func (h *History) Last() *checkpointv1.Commit { return lastCommit(h.head) }
 
 // HasExplicitCommit says whether the task has ever asked for a checkpoint itself. Then only the
 // task knows when its files belong together, and no other checkpoints are made while it runs.
-func (h *History) HasExplicitCommit() bool { return h.Last().GetNote() != nil }
+func (h *History) HasExplicitCommit() bool {
+	return h.Last().GetNote() != nil || h.lost.GetNote() != nil
+}
 
 // Ping returns an error if the store does not answer.
 func (h *History) Ping(ctx context.Context) error {
@@ -160,6 +164,9 @@ func (h *History) loadOutputs(ctx context.Context) error {
 		return nil
 	}
 	m, err := h.repo.readManifest(ctx, h.name, h.Last())
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = errors.Join(err, h.checkForLoss(ctx))
+	}
 	if err != nil {
 		return err
 	}
@@ -189,6 +196,13 @@ func (h *History) uploadOutputs(ctx context.Context, rule outputRule) ([]*file, 
 // its save, and will not write them again. That makes no new checkpoint. With keepLogs, what was appended to a file since
 // is left out. It is not for ranks.
 func (h *History) UpdateOutputs(ctx context.Context, keepLogs bool) error {
+	if err := h.replaceLastOutputs(ctx, keepLogs); !errors.Is(err, errHeadLost) {
+		return err
+	}
+	return nil // the next checkpoint has them
+}
+
+func (h *History) replaceLastOutputs(ctx context.Context, keepLogs bool) error {
 	last := h.Last()
 	if h.outputs == nil || last == nil {
 		return nil
@@ -397,6 +411,14 @@ func (h *History) lastFiles(ctx context.Context) ([]*file, error) {
 }
 
 func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Note, quiet *quietPeriod) (*checkpointv1.Commit, error) {
+	c, err := h.tryCommit(ctx, dir, note, quiet)
+	if errors.Is(err, errHeadLost) {
+		return h.tryCommit(ctx, dir, note, quiet)
+	}
+	return c, err
+}
+
+func (h *History) tryCommit(ctx context.Context, dir string, note *checkpointv1.Note, quiet *quietPeriod) (*checkpointv1.Commit, error) {
 	taskNote, began := note, h.repo.now()
 	files, sent, err := h.upload(ctx, dir, quiet)
 	if err != nil {
@@ -407,6 +429,11 @@ func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Not
 	case last == nil && len(files) == 0:
 		return nil, nil //nolint:nilnil // there is nothing to keep, and nothing was kept before
 	case last != nil && h.isUnchanged(files):
+		ctx, cancel := context.WithTimeout(ctx, lossCheckTimeout)
+		defer cancel()
+		if err := h.checkForLoss(ctx); errors.Is(err, errHeadLost) {
+			return nil, err
+		}
 		return last, nil
 	}
 	if note == nil && h.HasExplicitCommit() {
@@ -434,7 +461,7 @@ func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Not
 		if slices.ContainsFunc(head.GetCommits(), func(o *checkpointv1.Commit) bool { return o.GetManifest() == c.GetManifest() }) {
 			return // applied already; the response was lost
 		}
-		dropped = appendCommit(head, c, h.attempt.Keep)
+		dropped = h.appendCommit(head, c)
 	})
 	h.headUncertain = err != nil
 	if err != nil {
@@ -620,6 +647,9 @@ func (h *History) updateHeadIf(ctx context.Context, check func(*checkpointv1.Hea
 		if head.GetLease() > h.attempt.Lease {
 			return fmt.Errorf("%w: lease %d, this is %d", ErrFenced, head.GetLease(), h.attempt.Lease)
 		}
+		if err := h.forgetIfLost(head); err != nil {
+			return err
+		}
 		if err := check(head); err != nil {
 			return err
 		}
@@ -632,6 +662,39 @@ func (h *History) updateHeadIf(ctx context.Context, check func(*checkpointv1.Hea
 	return err
 }
 
+// errHeadLost means that what was just uploaded may refer to blocks that are gone. The next try looks for each.
+var errHeadLost = errors.New("the store has lost checkpoints of the task")
+
+// lossCheckTimeout is how long a commit with nothing to save waits for the store.
+const lossCheckTimeout = 2 * time.Second
+
+// checkForLoss reads the head for forgetIfLost.
+func (h *History) checkForLoss(ctx context.Context) error {
+	head, _, err := h.repo.readHead(ctx, h.name)
+	if err != nil {
+		return err
+	}
+	return h.forgetIfLost(head)
+}
+
+// forgetIfLost returns errHeadLost if the store's head is gone, or older than the one that this attempt knows. The store
+// was emptied or rolled back then, so no block counts as stored any more.
+func (h *History) forgetIfLost(head *checkpointv1.Head) error {
+	if head.GetLease() >= h.head.GetLease() && lastCommit(head).GetNumber() >= h.Last().GetNumber() {
+		return nil
+	}
+	if h.Last().GetNumber() > h.lost.GetNumber() {
+		h.lost = h.Last()
+	}
+	h.head, h.stored.committed = head, nil
+	clear(h.stored.committedBlocks)
+	if h.outputs != nil {
+		clear(h.outputs.stored.committedBlocks)
+	}
+	h.repo.blocks.forgetLookups()
+	return errHeadLost
+}
+
 // lastCommit returns the newest checkpoint of a head, or nil.
 func lastCommit(head *checkpointv1.Head) *checkpointv1.Commit {
 	if n := len(head.GetCommits()); n > 0 {
@@ -641,10 +704,11 @@ func lastCommit(head *checkpointv1.Head) *checkpointv1.Commit {
 }
 
 // appendCommit gives c the next number and adds it to the head. It returns the manifests of the
-// checkpoints that keep does not retain.
-func appendCommit(head *checkpointv1.Head, c *checkpointv1.Commit, keep Keep) (dropped []string) {
-	c.Number = lastCommit(head).GetNumber() + 1
-	head.Commits, dropped = keep.apply(append(head.GetCommits(), c))
+// checkpoints that are not retained. Numbers go on after a loss, since the coordinator has recorded the lost ones.
+func (h *History) appendCommit(head *checkpointv1.Head, c *checkpointv1.Commit) (dropped []string) {
+	head.Lease = h.attempt.Lease
+	c.Number = max(lastCommit(head).GetNumber(), h.lost.GetNumber()) + 1
+	head.Commits, dropped = h.attempt.Keep.apply(append(head.GetCommits(), c))
 	return dropped
 }
 

@@ -36,6 +36,9 @@ func restoreWithOutputs(t *testing.T, repo *Repo, lease uint64) (h *History, dir
 		return names
 	}}})
 	if err == nil {
+		if ranks := h.Last().GetRanks(); ranks > 0 {
+			h = h.Rank(0, ranks).History
+		}
 		_, err = h.Restore(t.Context(), dir+"/state")
 	}
 	if err != nil {
@@ -124,4 +127,52 @@ func TestOutputsDoNotRedirectTheRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, shown(t, elsewhere), nil)
+}
+
+func TestStoreLosesItsContent(t *testing.T) {
+	t.Parallel()
+	for _, next := range []string{"changed", "unchanged", "outputs first", "rank", "new task"} {
+		t.Run(next, func(t *testing.T) {
+			t.Parallel()
+			store := openDir(t)
+			repo := NewRepo(store)
+			h, dir := restoreWithOutputs(t, repo, 2)
+			save := func(step uint64) {
+				if next != "rank" {
+					commit(t, h, dir+"/state", nil)
+				} else if _, err := h.Rank(0, 1).Commit(t.Context(), dir+"/state", step, nil, time.Hour); err != nil {
+					t.Fatal(err)
+				}
+			}
+			files := map[string]string{"state/base": noise(1, smallFileBytes), "out": "best"}
+			tree(t, dir, files)
+			save(1)
+			for o, err := range store.List(t.Context(), "") {
+				if err := errors.Join(err, store.Delete(t.Context(), o.Key)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			number := uint64(2)
+			switch next {
+			case "changed":
+				tree(t, dir, map[string]string{"state/step": "2"})
+			case "outputs first":
+				tree(t, dir, map[string]string{"out2": "more"})
+				if err := h.UpdateOutputs(t.Context(), false); err != nil {
+					t.Fatal(err)
+				}
+			case "new task":
+				h, dir = restoreWithOutputs(t, repo, 2)
+				tree(t, dir, files)
+				number = 1
+			}
+			save(2)
+			if _, err := repo.Open(t.Context(), "task", Attempt{Lease: 1}); !errors.Is(err, ErrFenced) {
+				t.Errorf("an earlier attempt: %v", err)
+			}
+			if h, _ := restoreWithOutputs(t, NewRepo(store), 3); h.Last().GetNumber() != number {
+				t.Errorf("restored %v, want number %d", h.Last(), number)
+			}
+		})
+	}
 }

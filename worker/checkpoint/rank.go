@@ -107,10 +107,9 @@ func (r *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkp
 // told, so that they need not wait.
 func (r *Rank) AddShare(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
 	r.step, r.added, r.shares, r.next = step, r.repo.now(), map[uint32]*share{}, (r.rank+1)%r.ranks
-	files, sent, err := r.upload(ctx, dir, nil)
-	var outputs []*file
-	if err == nil {
-		outputs, err = r.uploadOutputs(ctx, outputRule{})
+	files, outputs, sent, err := r.uploadShare(ctx, dir)
+	if errors.Is(err, errHeadLost) {
+		files, outputs, sent, err = r.uploadShare(ctx, dir)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
@@ -134,6 +133,18 @@ func (r *Rank) AddShare(ctx context.Context, dir string, step uint64, note *chec
 		clear(r.outputs.stored.committedBlocks) // the share may never become a checkpoint
 	}
 	return nil
+}
+
+// uploadShare ends with a look at the head, since the rank that writes the head cannot tell what this one relies on.
+func (r *Rank) uploadShare(ctx context.Context, dir string) (files, outputs []*file, sent uint64, err error) {
+	files, sent, err = r.upload(ctx, dir, nil)
+	if err == nil {
+		outputs, err = r.uploadOutputs(ctx, outputRule{})
+	}
+	if err == nil {
+		err = r.checkForLoss(ctx)
+	}
+	return files, outputs, sent, err
 }
 
 // ownOutputs returns this rank's part of the outputs of a checkpoint. If there are fewer ranks than before, they divide
@@ -356,9 +367,11 @@ func (r *Rank) MergeShares(ctx context.Context) (*checkpointv1.Commit, error) {
 		if done, late = findStep(head, r.attempt.Lease, r.step); late {
 			return // another rank was first, or an answer was lost
 		}
-		gone = appendCommit(head, c, r.attempt.Keep)
+		gone = r.appendCommit(head, c)
 		done = c
-	}); err != nil {
+	}); errors.Is(err, errHeadLost) {
+		return nil, fmt.Errorf("%w: %w", ErrRanksOutOfStep, err)
+	} else if err != nil {
 		return nil, err
 	}
 	if done == nil {

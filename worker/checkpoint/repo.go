@@ -91,7 +91,7 @@ func (r *Repo) Open(ctx context.Context, name string, attempt Attempt) (*History
 	}); err != nil {
 		return nil, err // a history without its head would look like one without checkpoints
 	}
-	r.blocks.noteOpen()
+	r.blocks.forgetLookups()
 	h.lastQuiet.load(h.isNewerThanLast)
 	return h, nil
 }

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -182,7 +183,7 @@ func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
 		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_OUTPUT_STORE, Detail: trouble}
 	}
 	if saving := t.saver.Load().Status(); saving != nil && saving.Trouble != 0 && (!t.HasStarted() || t.savesLast.Load()) {
-		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_CHECKPOINT_STORE, Detail: render.StoreTrouble(saving.Trouble)}
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_CHECKPOINT_STORE, Detail: cmp.Or(saving.Cause, render.StoreTrouble(saving.Trouble))}
 	}
 	if !t.HasStarted() && t.job != nil {
 		return t.job.InputWait()

@@ -192,16 +192,18 @@ func (s *Saver) restoreWithRetries(ctx context.Context) error {
 		case objstore.Refusal(err) != nil:
 			s.logFailureOnce("restore", err)
 			return fmt.Errorf("the store for checkpoints refuses: %w; the log of the worker has its answer", objstore.Refusal(err))
+		case errors.Is(err, objstore.ErrNotFound), errors.Is(err, checkpoint.ErrCorrupt):
+			return fmt.Errorf("checkpoint: it is lost or damaged, and `volley run --fresh` starts without it: %w", err)
 		case errors.Is(err, ErrNoSharedStore), objstore.Permanent(err), errors.Is(err, checkpoint.ErrFenced),
-			errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, checkpoint.ErrNoCheckpoint), errors.Is(err, fs.ErrExist):
+			errors.Is(err, checkpoint.ErrNoCheckpoint), errors.Is(err, fs.ErrExist):
 			return fmt.Errorf("checkpoint: %w", err)
 		}
 		if err := s.checkStoreLag(err); err != nil {
 			return err
 		}
 		s.logFailureOnce("restore", err)
-		s.status.Store(&Status{Trouble: troubleOf(err)}) // tells users why the task does not start
-		_ = clock.Sleep(ctx, retryInterval)              // the next round sees a context that has ended
+		s.status.Store(statusOfFailedRestore(err)) // tells users why the task does not start
+		_ = clock.Sleep(ctx, retryInterval)        // the next round sees a context that has ended
 	}
 }
 

@@ -4,10 +4,12 @@ package saver
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
 // Status is how far a task is saved.
@@ -20,6 +22,8 @@ type Status struct {
 	Rate float64
 	// Trouble is why the store does not work.
 	Trouble volleyv1.StoreTrouble
+	// Cause, if set, says it better than Trouble.
+	Cause string
 }
 
 // troubles maps the store's refusals to what users see; the details are in the log.
@@ -33,4 +37,12 @@ var troubles = map[error]volleyv1.StoreTrouble{
 // troubleOf classifies an error of the store.
 func troubleOf(err error) volleyv1.StoreTrouble {
 	return cmp.Or(troubles[objstore.Refusal(err)], volleyv1.StoreTrouble_STORE_TROUBLE_AWAY)
+}
+
+func statusOfFailedRestore(err error) *Status {
+	status := &Status{Trouble: troubleOf(err)}
+	if errors.Is(err, checkpoint.ErrBehind) {
+		status.Cause = "the task's newest checkpoint is not there (it was deleted, or the store lags or is the wrong one)"
+	}
+	return status
 }
