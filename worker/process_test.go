@@ -190,6 +190,7 @@ func TestOutcomes(t *testing.T) {
 		{"neither command nor run", &volleyv1.JobSpec{Name: "x"}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "neither a command nor a run line"}},
 		{"input path leads out", &volleyv1.JobSpec{Run: "true", Inputs: []*volleyv1.Input{{Path: "../x", Digest: make([]byte, 32)}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "leads out"}},
 		{"input is not there", &volleyv1.JobSpec{Run: "true", Inputs: []*volleyv1.Input{{Path: "x", Digest: make([]byte, 32)}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "no such blob"}},
+		{"output of another job is lost", &volleyv1.JobSpec{Run: "true", JobInputs: &volleyv1.JobInputs{Common: []*volleyv1.OutputFile{{Name: "x", Digest: make([]byte, 32)}}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, `"x", an output of another job, is lost: run`}},
 		{"external input is not there", &volleyv1.JobSpec{Run: "true", Inputs: []*volleyv1.Input{{Path: "x", External: "/no/such/file"}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "/no/such/file"}},
 		{"results not JSON", &volleyv1.JobSpec{Run: "echo '{\"a\": NaN}' > results.json"}, want{0, 0, `"a" is NaN`}},
 		{"results too large", &volleyv1.JobSpec{Run: `(printf '{"a": "'; head -c 70000 /dev/zero | tr '\0' x; printf '"}') > results.json`}, want{0, 0, "larger than 64 KiB"}},

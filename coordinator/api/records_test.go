@@ -104,6 +104,9 @@ func (u *mapUser) runTask(t workertest.Task) workertest.Result {
 		} else {
 			report.Done = append(report.Done, offset, 1)
 		}
+		if t.Spec.GetOutputs() != nil && !entry.Failed {
+			entry.Text = u.resultWithFile(line, entry.Text)
+		}
 		report.Rows = rows.Append(report.Rows, entry)
 	}
 	result := workertest.Result{Output: u.result, Reason: u.remark}

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/notify"
 	"github.com/volley-batch/volley/coordinator/internal/notify/channel"
+	"github.com/volley-batch/volley/coordinator/internal/outputstore"
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -214,12 +215,13 @@ func New(c Config) *Server {
 		Engine: c.Engine, Claims: blobs.claims, Blobs: c.Blobs, Outputs: blobs.outputs, Peers: c.PeerConns,
 		Referenced: blobs.referencedWithOutputs, Log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
 	})
+	losses := &outputstore.LossFinder{Blobs: c.Blobs, Objects: blobs.outputs, Peers: c.PeerConns}
 	c.Images.OnChange(hub.imagesChanged)
 	waits.OnChange(hub.waitsChanged)
 	s := &Server{
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs, losses.FindLost), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, waits: waits, images: c.Images},

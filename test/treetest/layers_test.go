@@ -148,7 +148,7 @@ var layers = []layer{
 		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
 		reason: "it guesses from a copy of the state; no decision may depend on it",
 	},
-	{folder: "coordinator/internal/outputstore", allow: []string{"internal", "coordinator/blob"}, reason: "it keeps content, and knows no job"},
+	{folder: "coordinator/internal/outputstore", allow: []string{"proto", "internal", "coordinator/blob"}, reason: "it keeps content, and knows no job"},
 	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal"}, reason: "pure: specs and times of jobs in, verdicts out"},
 	{
 		folder: "coordinator/internal/request",

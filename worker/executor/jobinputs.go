@@ -3,8 +3,13 @@
 package executor
 
 import (
+	"bytes"
+	"fmt"
 	"path/filepath"
 	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,4 +44,15 @@ func ownInputsOf(spec *volleyv1.JobSpec, index uint64) *volleyv1.TaskInputs {
 		return tasks[index]
 	}
 	return nil
+}
+
+// explainLostInput replaces the error of a fetch if the input is an output of another job, and is gone.
+func explainLostInput(spec *volleyv1.JobSpec, in *volleyv1.Input, err error) error {
+	isInput := func(f *volleyv1.OutputFile) bool { return bytes.Equal(f.GetDigest(), in.GetDigest()) }
+	hasInput := func(t *volleyv1.TaskInputs) bool { return slices.ContainsFunc(t.GetFiles(), isInput) }
+	ofJobs := spec.GetJobInputs()
+	if status.Code(err) == codes.NotFound && (slices.ContainsFunc(ofJobs.GetCommon(), isInput) || slices.ContainsFunc(ofJobs.GetTasks(), hasInput)) {
+		return fmt.Errorf("%q, an output of another job, is lost: run the job that made it again, and then this one", in.GetPath())
+	}
+	return err
 }

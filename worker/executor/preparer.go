@@ -273,7 +273,7 @@ func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j 
 			pause *= 2
 		}
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, err), p.stage.Release(inputs[:i]))
+			return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, explainLostInput(j.Spec, in, err)), p.stage.Release(inputs[:i]))
 		}
 		files = append(files, target)
 	}

@@ -89,16 +89,26 @@ func AddFilesOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs,
 
 // EachFileOfJob calls use with the files that AddFilesOfJob adds.
 func EachFileOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, use func(*volleyv1.OutputFile)) error {
-	add := func(e rows.Entry) error {
-		if !e.Failed { // an error is any text of the task
-			files, _ := filelist.Cut(e.Text)
-			for _, f := range files {
-				use(f)
-			}
+	ofAny := func(_ uint64, f *volleyv1.OutputFile) { use(f) }
+	return EachFileByOwner(ctx, eng, blobs, job, ofAny, ofAny)
+}
+
+// FileVisitor gets a file with the number of the task or record that has made it.
+type FileVisitor func(owner uint64, f *volleyv1.OutputFile)
+
+func (use FileVisitor) visitEntry(e rows.Entry) error {
+	if !e.Failed { // an error is any text of the task
+		files, _ := filelist.Cut(e.Text)
+		for _, f := range files {
+			use(e.Record, f)
 		}
-		return nil
 	}
-	if err := eachTaskResult(ctx, eng, blobs, job, add); err != nil {
+	return nil
+}
+
+// EachFileByOwner is EachFileOfJob for a caller that has to know whose each file is.
+func EachFileByOwner(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, ofTask, ofRecord FileVisitor) error {
+	if err := eachTaskResult(ctx, eng, blobs, job, ofTask.visitEntry); err != nil {
 		return err
 	}
 	var earlier []*volleyv1.EarlierRows
@@ -113,13 +123,13 @@ func EachFileOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs,
 	for _, e := range earlier {
 		numbers, err := ReadRenumbering(ctx, blobs, e, sharding.MaxRecords)
 		if err == nil {
-			err = EachEarlierRow(ctx, blobs, e, numbers, add)
+			err = EachEarlierRow(ctx, blobs, e, numbers, ofRecord.visitEntry)
 		}
 		if ignoreLost(err) != nil {
 			return err
 		}
 	}
-	return ignoreLost(EachRow(ctx, blobs, chunks, add))
+	return ignoreLost(EachRow(ctx, blobs, chunks, ofRecord.visitEntry))
 }
 
 // eachTaskResult calls f with the index and the result of each task that has one.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,10 @@ const (
 	ReuseTime = time.Hour
 	// maxListedFolders is up to how many digests Remove lists one by one, instead of all uploads.
 	maxListedFolders = 100
+	// maxSingleLookups is up to how many digests FindMissing lists one by one, instead of by their first byte.
+	maxSingleLookups = 1024
+	// parallelLookups bounds the requests of all calls of FindMissing, and so the threads that a hung mount holds.
+	parallelLookups = 16
 )
 
 // OpenFunc returns the object store and the id of the cluster. It is called until it has succeeded.
@@ -45,6 +50,7 @@ type Store struct {
 	// memory counts the buffers that are in use.
 	memory  *semaphore.Weighted
 	buffers sync.Pool
+	lookups *semaphore.Weighted
 
 	mu sync.Mutex
 	// Put does not rely on uploads that began before these times, for all digests and for some: a request to delete
@@ -64,7 +70,10 @@ func (l *location) folderOf(digest []byte) string {
 
 // New returns a store that is opened at its first use, so that a coordinator starts without it.
 func New(open OpenFunc) *Store {
-	return &Store{open: open, removedAt: map[string]time.Time{}, memory: semaphore.NewWeighted(partsInMemory), buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }}}
+	return &Store{
+		open: open, removedAt: map[string]time.Time{}, lookups: semaphore.NewWeighted(parallelLookups),
+		memory: semaphore.NewWeighted(partsInMemory), buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }},
+	}
 }
 
 // storeError gives an error of the object store, or nil, a status after which workers try again. Not Unavailable,
@@ -216,6 +225,58 @@ func (s *Store) DropStored(ctx context.Context, digests map[string]bool) error {
 		}
 	}
 	return nil
+}
+
+// FindMissing returns those of the digests whose content is not here; with an error, those that it has found so far.
+// It returns when ctx ends, even if a mount hangs.
+func (s *Store) FindMissing(ctx context.Context, digests [][]byte) (missing [][]byte, err error) {
+	byFolder := map[string][][]byte{}
+	for _, d := range digests {
+		folder := fmt.Sprintf("%.1x/", d)
+		if len(digests) <= maxSingleLookups {
+			folder += fmt.Sprintf("%x/", d)
+		}
+		byFolder[folder] = append(byFolder[folder], d)
+	}
+	type answer struct {
+		missing [][]byte
+		err     error
+	}
+	answers := make(chan answer, len(byFolder))
+	for folder, wanted := range byFolder {
+		go func() {
+			absent, err := s.findMissingIn(ctx, folder, wanted)
+			answers <- answer{absent, err}
+		}()
+	}
+	for range byFolder {
+		select {
+		case a := <-answers:
+			missing, err = append(missing, a.missing...), cmp.Or(err, a.err)
+		case <-ctx.Done():
+			return missing, ctx.Err()
+		}
+	}
+	return missing, err
+}
+
+func (s *Store) findMissingIn(ctx context.Context, folder string, digests [][]byte) ([][]byte, error) {
+	if err := s.lookups.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer s.lookups.Release(1)
+	at, err := s.locate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stored := map[string]bool{}
+	for u, err := range listUploads(ctx, at.objects, at.prefix+folder) {
+		if err != nil {
+			return nil, err
+		}
+		stored[u.digest] = stored[u.digest] || u.complete
+	}
+	return slices.DeleteFunc(digests, func(d []byte) bool { return stored[string(d)] }), nil
 }
 
 // Collect removes all but one copy of each needed digest, and returns the number of removed uploads. It spares what a

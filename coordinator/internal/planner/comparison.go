@@ -33,6 +33,7 @@ type comparison struct {
 	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.
 	facts   *reuse.Job
 	earlier map[uint64]*earlierJob
+	outputs *outputChecker
 }
 
 // changesSince says what makes a task of an earlier job other work than now.

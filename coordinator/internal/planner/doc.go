@@ -10,6 +10,8 @@
 // [Planner.AddReuse] may write blobs, which are collected if no job comes to refer to them. Both
 // complete the provenance in the spec that they are given.
 //
+// A result whose outputs are known to be gone is not reused. A store that does not answer proves nothing.
+//
 // # Maps
 //
 // A map with Map.data is planned by record. It refers to the rows that it reuses, so that these outlive

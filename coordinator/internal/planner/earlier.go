@@ -144,6 +144,7 @@ type earlierJob struct {
 	layout *sharding.Layout
 	// hasFailedRecords is set if tasks may have succeeded without some records.
 	hasFailedRecords bool
+	mayHaveFiles     bool
 	// adjusted is set if Spec was modified, see withOpened and withWritten.
 	adjusted bool
 }

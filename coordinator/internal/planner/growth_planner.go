@@ -45,8 +45,9 @@ type linkedRecord struct {
 	// cause is the count of the plan that says why it has to run; nil: it is new.
 	cause *uint64
 	// outdated: the results of older jobs do not count.
-	outdated bool
-	reached  bool
+	outdated       bool
+	reached        bool
+	hasLostOutputs bool
 }
 
 func grows(spec *volleyv1.JobSpec) bool { return spec.GetSpace().GetMap().GetGrow() != nil }
@@ -77,14 +78,20 @@ func planGrowingMap(ctx context.Context, pl *Planner, out *plan, now *comparison
 		return err
 	}
 	first, later := g.followLinks(seeds)
-	c := g.counts
+	c, lost := g.counts, 0
 	for _, record := range slices.Concat(first, later) {
 		c.Total++
+		if record.hasLostOutputs {
+			lost++
+		}
 		if record.source != nil {
 			c.Reused++
 		} else {
 			*cmp.Or(record.cause, &c.NewRecords)++
 		}
+	}
+	if lost > 0 {
+		r.Reasons = append(r.Reasons, fmt.Sprintf(lostOutputsReason, lost))
 	}
 	r.Records, r.Total, r.Reused, r.NewPoints, r.Changed, r.Failed, r.InProgress = c, c.Total, c.Reused, c.NewRecords, c.Changed, c.Failed, c.InProgress
 	return g.reuseDone(out, first)
@@ -133,12 +140,20 @@ func (g *growthPlanner) readJob(ctx context.Context, j *earlierJob) error {
 	s.records, s.earlier, s.chunks, s.succeeded = p.Set.Records(), states.Earlier, states.Chunks, j.Done
 	sameProgram := g.now.keepDone || j.program == g.now.program
 	overwrites := !sameProgram && g.now.sharesFilesWith(j) && g.now.writesSameFilesAs(j) // see Planner.dropOverwritten
+	lost := sharding.NewBitmap(s.records)
+	if sameProgram {
+		if lost, err = g.now.outputs.takeLostRecords(ctx, j, p.Set.Layout(), states.Done); err != nil {
+			return err
+		}
+	}
 	taken := map[uint64]*linkedRecord{}
 	for i := range s.records {
 		switch r := g.recordOf(identities[i]); {
 		case r.source != nil || r.outdated:
 		case !sameProgram || repeated.Contains(i) || kept.Contains(i):
 			r.cause, r.outdated = cmp.Or(r.cause, &g.counts.Changed), overwrites && states.Done.Contains(i)
+		case lost.Contains(i):
+			r.cause, r.outdated, r.hasLostOutputs = &g.counts.Changed, true, true
 		case states.Done.Contains(i):
 			r.source, r.index, taken[i] = s, i, r
 		case j.InProgress.Contains(i):

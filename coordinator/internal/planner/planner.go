@@ -42,10 +42,11 @@ type Planner struct {
 	MaxPoints     uint64
 	MaxTaskGroups int
 
-	engine  request.Engine
-	points  *points.Cache
-	outputs *jobresults.OutputStore
-	maps    *mapPlanner
+	engine   request.Engine
+	points   *points.Cache
+	outputs  *jobresults.OutputStore
+	maps     *mapPlanner
+	findLost FindLostFunc
 	// last is the plan that a submit is expected for.
 	last planCache
 	// slots is a semaphore for the comparisons in progress.
@@ -53,9 +54,9 @@ type Planner struct {
 }
 
 // New returns a planner for the jobs of an engine.
-func New(eng request.Engine, cache *points.Cache, outputs *jobresults.OutputStore) *Planner {
+func New(eng request.Engine, cache *points.Cache, outputs *jobresults.OutputStore, findLost FindLostFunc) *Planner {
 	return &Planner{
-		MaxPoints: maxReuse, MaxTaskGroups: maxTaskGroups,
+		MaxPoints: maxReuse, MaxTaskGroups: maxTaskGroups, findLost: findLost,
 		engine: eng, points: cache, outputs: outputs, maps: &mapPlanner{engine: eng, blobs: outputs.Blobs}, slots: make(chan struct{}, maxPlanning),
 	}
 }
@@ -126,6 +127,10 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 	if forSubmit {
 		defer markWrittenByDependencies(now.facts)
 	}
+	now.outputs = &outputChecker{
+		engine: pl.engine, blobs: pl.maps.blobs, findLost: pl.findLost, mayBeFused: slices.ContainsFunc(jobs, hasTarget), isLost: map[string]bool{},
+	}
+	defer now.outputs.warnIfIncomplete(out)
 	defer noteLaterWriter(out, now, jobs)
 	if len(jobs) == 0 {
 		out.response.NewPoints = p.Size()
@@ -217,6 +222,9 @@ func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 	if err := dropStale(ctx, pl.engine, out, now); err != nil {
 		return err
 	}
+	if err := now.outputs.dropLostTasks(ctx, out, now.earlier); err != nil {
+		return err
+	}
 	return pl.dropOverwritten(ctx, out, now, before)
 }
 
@@ -245,6 +253,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 					OtherStopRule: stoprule.Of(j.Spec) != stoprule.Of(now.Spec),
 				},
 				facts: factsOf(st, j), counts: j.Counts(), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
+				mayHaveFiles: jobresults.MayHaveFiles(j),
 			}
 			if now.Set != nil && j.Terminal() {
 				e.summary = j.Proto()

@@ -36,10 +36,10 @@ type recordMatcher struct {
 	now    *comparison
 
 	// These are sets of the new job's records. done were done by the sources, and
-	// todo are all others. overwritten and failedLast do not take the results of
-	// older jobs.
-	done, todo              *sharding.Bitmap
-	overwritten, failedLast *sharding.Bitmap
+	// todo are all others. overwritten, failedLast and lostOutputs do not take the
+	// results of older jobs.
+	done, todo                           *sharding.Bitmap
+	overwritten, failedLast, lostOutputs *sharding.Bitmap
 	// What earlier jobs say about records in todo. Where several apply, the first
 	// of these counts.
 	inProgress, repeated, lostResult, dropped, failed, changed *sharding.Bitmap
@@ -58,7 +58,7 @@ type recordMatcher struct {
 
 func newRecordMatcher(eng request.Engine, blobs dataset.Blobs, now *comparison) *recordMatcher {
 	m := &recordMatcher{engine: eng, blobs: blobs, now: now}
-	for _, set := range []**sharding.Bitmap{&m.done, &m.overwritten, &m.failedLast, &m.inProgress, &m.repeated, &m.lostResult, &m.dropped, &m.failed, &m.changed} {
+	for _, set := range []**sharding.Bitmap{&m.done, &m.overwritten, &m.failedLast, &m.lostOutputs, &m.inProgress, &m.repeated, &m.lostResult, &m.dropped, &m.failed, &m.changed} {
 		*set = sharding.NewBitmap(points.DataOf(now.Spec).GetRecords())
 	}
 	m.todo = m.done.Complement()
@@ -163,6 +163,10 @@ func (m *recordMatcher) reuseFromJob(ctx context.Context, pair jobPair, j *earli
 	undone := s.states.Done.Complement()
 	undone.Subtract(repeated)
 	undone.Subtract(kept)
+	lost, err := m.now.outputs.takeLostRecords(ctx, j, s.layout, s.states.Done)
+	if err != nil {
+		return err
+	}
 	left, err := m.takeDone(ctx, pair, j, s)
 	if err != nil {
 		return err
@@ -176,6 +180,12 @@ func (m *recordMatcher) reuseFromJob(ctx context.Context, pair jobPair, j *earli
 
 	open := m.todo.Clone() // not paired with this job yet
 	open.Subtract(m.lostResult)
+	if err := pair.pairAndRemove(lost, open, func(move sharding.Move) {
+		s.undone.Add(move)
+		m.lostOutputs.Add(move.New())
+	}); err != nil {
+		return err
+	}
 	if err := pair.pairAndRemove(repeated, open, func(move sharding.Move) {
 		if m.failed.Count(move.New()) == 0 {
 			m.repeated.Add(move.New())
@@ -237,6 +247,7 @@ func (m *recordMatcher) takeDone(ctx context.Context, pair jobPair, j *earlierJo
 	wanted := m.todo.Clone()
 	wanted.Subtract(m.overwritten)
 	wanted.Subtract(m.failedLast)
+	wanted.Subtract(m.lostOutputs)
 	// A result that a newer job has passed on must not count for a duplicate too.
 	// Finding those is costly, and needless if the job has nothing to give.
 	if m.done.Len() > 0 {
@@ -347,6 +358,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 	}{
 		{m.repeated, "inputs changed before %d of them had ended"},
 		{m.lostResult, splitResultsReason},
+		{m.lostOutputs, lostOutputsReason},
 		{m.dropped, m.now.overwrittenReason()},
 	} {
 		if n := jobresults.Intersection(r.records, m.todo).Len(); n > 0 {
@@ -363,7 +375,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 func (m *recordMatcher) causesOfTodo() *recordCauses {
 	c := &recordCauses{inProgress: jobresults.Intersection(m.inProgress, m.todo), changed: m.changed.Clone(), failed: jobresults.Intersection(m.failed, m.todo)}
 	c.changed.Subtract(c.failed)
-	for _, again := range []*sharding.Bitmap{m.repeated, m.lostResult, m.dropped} {
+	for _, again := range []*sharding.Bitmap{m.repeated, m.lostResult, m.lostOutputs, m.dropped} {
 		c.changed.Union(again)
 	}
 	c.changed.Subtract(m.done)

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// outputPatience is how long a plan waits to learn whether the outputs of a job still exist. It begins no further
+// search when it has spent twice that.
+const outputPatience = 5 * time.Second
+
+const (
+	reasonLostOutputs = "its outputs are lost"
+	lostOutputsReason = "the outputs of %d of them are lost"
+	uncheckedHint     = "not all earlier outputs could be checked, because the store or a coordinator is away or slow; their results are reused"
+)
+
+// FindLostFunc returns those of the digests of outputs whose content is certainly gone. An error means that there may be more.
+type FindLostFunc func(ctx context.Context, digests [][]byte, patience time.Duration) ([][]byte, error)
+
+// outputChecker finds the results of earlier jobs whose outputs are gone, for one plan.
+type outputChecker struct {
+	engine   request.Engine
+	blobs    dataset.Blobs
+	findLost FindLostFunc
+	// mayBeFused is as in recordMatcher.
+	mayBeFused bool
+
+	// isLost has the digests that were searched for. Jobs that reuse results share most of them.
+	isLost map[string]bool
+	spent  time.Duration
+	// isIncomplete says that some outputs count as stored without proof.
+	isIncomplete bool
+}
+
+// findOwnersOfLost returns the tasks whose results, and the records whose rows, list an output that is gone.
+func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (tasks, records *sharding.Set, err error) {
+	tasks, records = new(sharding.Set), new(sharding.Set)
+	if !j.mayHaveFiles {
+		return tasks, records, nil
+	}
+	if c.spent > 2*outputPatience {
+		c.isIncomplete = true
+		return tasks, records, nil
+	}
+	var unknown [][]byte
+	collectIn := func(owners *sharding.Set) jobresults.FileVisitor {
+		return func(owner uint64, f *volleyv1.OutputFile) {
+			switch isLost, ok := c.isLost[string(f.GetDigest())]; {
+			case isLost:
+				owners.Add(owner)
+			case !ok:
+				c.isLost[string(f.GetDigest())], unknown = false, append(unknown, f.GetDigest())
+			}
+		}
+	}
+	err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
+	if err == nil {
+		began := time.Now()
+		lost, searchErr := c.findLost(ctx, unknown, outputPatience)
+		c.spent, c.isIncomplete = c.spent+time.Since(began), c.isIncomplete || searchErr != nil
+		for _, d := range lost {
+			c.isLost[string(d)] = true
+		}
+		if len(lost) > 0 { // rare, so the owners were not kept in memory
+			err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
+		}
+	}
+	// The state refuses the results of a removed job by itself.
+	c.isIncomplete = c.isIncomplete || err != nil && !errors.Is(err, jobresults.ErrJobRemoved)
+	switch {
+	case tasks.Empty():
+	case sharding.TasksAreRanks(j.Spec):
+		tasks.AddRange(0, j.Size)
+	case c.mayBeFused:
+		fused, err := splitFusedTasks(ctx, c.engine, j, tasks, func(uint64) (bool, bool) { return true, true })
+		if err != nil {
+			return nil, nil, err
+		}
+		tasks.Union(fused)
+	}
+	return tasks, records, ctx.Err()
+}
+
+// takeLostRecords removes the records with lost outputs from done, and their tasks from j.Done. It returns those records.
+func (c *outputChecker) takeLostRecords(ctx context.Context, j *earlierJob, layout *sharding.Layout, done *sharding.Bitmap) (*sharding.Bitmap, error) {
+	tasks, records, err := c.findOwnersOfLost(ctx, j)
+	if err != nil {
+		return nil, err
+	}
+	partly := tasksOfRecords(layout, records)
+	if !partly.Empty() { // a shard's own result speaks for all its records
+		whole, err := tasksWithResult(ctx, c.engine, j)
+		if err != nil {
+			return nil, err
+		}
+		whole.Intersect(partly)
+		tasks.Union(whole)
+	}
+	lost := jobresults.RecordsOfTasks(layout, tasks)
+	records.Intersect(sharding.NewSet(sharding.Run{Count: layout.Records()})) // the map may have grown
+	for r := range records.Ranges() {
+		lost.Add(r)
+	}
+	if lost.Len() > 0 {
+		lost = jobresults.Intersection(lost, done)
+		done.Subtract(lost)
+		j.Done.Subtract(tasks)
+		j.Done.Subtract(partly)
+	}
+	return lost, nil
+}
+
+// dropLostTasks takes the results with lost outputs out of a plan that reuses tasks as a whole.
+func (c *outputChecker) dropLostTasks(ctx context.Context, p *plan, jobs map[uint64]*earlierJob) error {
+	lost, hasLost := map[uint64]*sharding.Set{}, false // by job
+	for _, r := range p.reuse {
+		j := jobs[r.GetFromJob()]
+		if lost[j.ID] != nil {
+			continue
+		}
+		tasks, records, err := c.findOwnersOfLost(ctx, j)
+		if err != nil {
+			return err
+		}
+		if !records.Empty() {
+			layout, err := j.readLayout(ctx, c.blobs)
+			if err != nil {
+				return err
+			}
+			tasks.Union(tasksOfRecords(layout, records))
+		}
+		lost[j.ID], hasLost = tasks, hasLost || !tasks.Empty()
+	}
+	if !hasLost {
+		return nil
+	}
+	all, reused := p.reuse, p.response.GetReused()
+	p.reuse, p.response.Reused = nil, 0
+	for _, r := range all {
+		for n := range r.GetCount() {
+			if lost[r.GetFromJob()].Contains(r.GetFromFirst() + n) {
+				p.explain(reasonLostOutputs, r.GetFirst()+n, 1)
+			} else {
+				p.reuseOne(r.GetFirst()+n, r.GetFromJob(), r.GetFromFirst()+n)
+			}
+		}
+	}
+	if dropped := reused - p.response.GetReused(); dropped > 0 {
+		p.response.Changed += dropped
+		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf(lostOutputsReason, dropped))
+	}
+	return nil
+}
+
+// warnIfIncomplete adds a hint, and no reason, since a flow takes a reason for a change.
+func (c *outputChecker) warnIfIncomplete(p *plan) {
+	if c.isIncomplete {
+		p.response.Hints = append(p.response.Hints, uncheckedHint)
+	}
+}
+
+// tasksOfRecords returns the tasks that have any of the records.
+func tasksOfRecords(layout *sharding.Layout, records *sharding.Set) *sharding.Set {
+	tasks := new(sharding.Set)
+	if records.Empty() {
+		return tasks
+	}
+	others := sharding.NewSet(sharding.Run{Count: layout.Records()})
+	others.Subtract(records)
+	for task := range layout.Tasks() {
+		for r := range layout.RecordsAt(layout.Positions(task, 1)) {
+			if !others.ContainsRange(r.First, r.Count) {
+				tasks.Add(task)
+			}
+		}
+	}
+	return tasks
+}
