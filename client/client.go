@@ -253,7 +253,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
 		return nil, err
 	}
-	if err := c.checkKnowsFormat8(ctx, "submit job", s.Spec); err != nil {
+	if err := c.checkKnowsFormats(ctx, "submit job", s.Spec); err != nil {
 		return nil, err
 	}
 	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
@@ -372,14 +372,17 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 	return err
 }
 
-// checkKnowsFormat8 refuses a cluster that would ignore a part of the job.
-func (c *Client) checkKnowsFormat8(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
-	feature := featureOfFormat8(spec)
+// checkKnowsFormats refuses a cluster that would ignore a part of the job.
+func (c *Client) checkKnowsFormats(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
+	feature, knows := featureOfFormat9(spec), (*volleyv1.GetServerInfoResponse).GetKnowsFormat9
+	if feature == "" {
+		feature, knows = featureOfFormat8(spec), (*volleyv1.GetServerInfoResponse).GetKnowsFormat8
+	}
 	if feature == "" {
 		return nil
 	}
 	info, err := c.ServerInfo(ctx)
-	if err == nil && !info.GetKnowsFormat8() {
+	if err == nil && !knows(info) {
 		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for " + feature + ": upgrade them"}
 	}
 	return err
@@ -749,7 +752,7 @@ func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Pl
 // those of earlier jobs.
 func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
 	if s.Spec.GetFlow() != nil { // an older coordinator would only miss a command
-		if err := c.checkKnowsFormat8(ctx, "plan job", s.Spec); err != nil {
+		if err := c.checkKnowsFormats(ctx, "plan job", s.Spec); err != nil {
 			return nil, err
 		}
 	}

@@ -750,6 +750,9 @@ func (s *Server) addServerInfo(out *volleyv1.GetServerInfoResponse) {
 			if m.Formats.Max != 0 && m.Formats.Max < state.FormatWrittenValues {
 				out.KnowsFormat8 = false
 			}
+			if m.Formats.Max != 0 && m.Formats.Max < state.FormatScores {
+				out.KnowsFormat9 = false
+			}
 		}
 	}
 }

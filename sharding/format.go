@@ -23,7 +23,7 @@ import (
 // looks like a number is one. Unlike Python it takes 2.0 for an integer, and without a type and
 // a precision it keeps the digits as they are written. Width and precision are below 1000.
 //
-// The formats words, argparse and hydra make any number of words of a value: see Template.AppendWords.
+// The formats words, argparse, negatable, explicit and hydra make any number of words of a value: see Template.AppendWords.
 type Format struct {
 	spec                            string
 	fill, align, sign, grouping     string

@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // AllParams is the name that, with a Format that makes words, stands for all parameters of a sweep
@@ -18,7 +21,10 @@ const AllParams = "args"
 type wordsFunc func(words []string, name string, v Value) ([]string, error)
 
 // wordFormats are the formats that make any number of words of a value.
-var wordFormats = map[string]wordsFunc{"words": appendPlainWords, "argparse": appendArgparseWords, "hydra": appendHydraOverride}
+var wordFormats = map[string]wordsFunc{
+	"words": appendPlainWords, "argparse": appendArgparseWords, "hydra": appendHydraOverride,
+	"negatable": appendNegatableOption, "explicit": appendExplicitOption,
+}
 
 // appendPlainWords appends the items of a list, or the words of a text.
 func appendPlainWords(words []string, _ string, v Value) ([]string, error) {
@@ -62,6 +68,41 @@ func appendArgparseWords(words []string, name string, v Value) ([]string, error)
 		words = append(words, word)
 	}
 	return words, nil
+}
+
+// appendNegatableOption is appendArgparseWords with --no-NAME for false, as argparse.BooleanOptionalAction takes it.
+func appendNegatableOption(words []string, name string, v Value) ([]string, error) {
+	if v.kind == KindBool && !v.Bool() {
+		return append(words, "--no-"+strings.TrimLeft(name, "-")), nil
+	}
+	return appendArgparseWords(words, name, v)
+}
+
+// appendExplicitOption is appendArgparseWords with --NAME=True and --NAME=False, which programs that evaluate
+// Python's literals take too.
+func appendExplicitOption(words []string, name string, v Value) ([]string, error) {
+	switch {
+	case v.kind != KindBool:
+	case v.Bool():
+		v = StringValue("True")
+	default:
+		v = StringValue("False")
+	}
+	return appendArgparseWords(words, name, v)
+}
+
+// HasFormatsForFalse reports whether a job has the format negatable or explicit, which need Hello.knows_format9.
+func HasFormatsForFalse(spec *volleyv1.JobSpec) bool {
+	if !spec.GetHasFormats() {
+		return false
+	}
+	passesFalse := func(p Placeholder) bool { return p.Format == "negatable" || p.Format == "explicit" }
+	for template := range Templates(spec) {
+		if slices.ContainsFunc(Placeholders(*template), passesFalse) {
+			return true
+		}
+	}
+	return false
 }
 
 // listItems returns the items of v, as JSON, if it is a list.

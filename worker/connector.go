@@ -234,6 +234,7 @@ func (c *connector) hello() *volleyv1.Hello {
 		KnowsQueuedLeases: true,
 		KnowsAwsJobs:      true,
 		KnowsFormat8:      true,
+		KnowsFormat9:      true,
 
 		RereadsCondemnedBlocks: true,
 		KnowsGpuNumbers:        c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),

@@ -36,6 +36,7 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
 		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsRecords)
 		out.KnowsFormat8 = state.MaxFormat() >= state.FormatWrittenValues && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsFormat8)
+		out.KnowsFormat9 = state.MaxFormat() >= state.FormatScores && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsFormat9)
 	})
 	if s.info != nil {
 		s.info(out)

@@ -18,7 +18,7 @@ import (
 // privateFields are those that strangers must not see, in messages of which they see others.
 var privateFields = map[protoreflect.Name]string{
 	"Job":          "companion_error best metric definition tags share_identifier",
-	"JobSpec":      "deadline flow step_of firing named_jobs notify outputs job_inputs stop max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs place_use opened finds_opened has_formats slurm_env base_env origin tags aws provenance layout",
+	"JobSpec":      "deadline flow step_of firing named_jobs notify outputs job_inputs stop next_in_score_group max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs place_use opened finds_opened has_formats slurm_env base_env origin tags aws provenance layout",
 	"EnvVar":       "value",
 	"Secret":       "value sealed",
 	"Retry":        "rules",
@@ -28,7 +28,7 @@ var privateFields = map[protoreflect.Name]string{
 	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks",
 	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory shown_paths",
 	"Image":        "repository variants",
-	"Child":        "files stopped params output metric workdir saved record_name record_task",
+	"Child":        "files stopped params output metric score_group workdir saved record_name record_task",
 	"Attempt":      "reason workdir no_workdir address",
 	"FailureGroup": "reason",
 }

@@ -25,6 +25,8 @@ type Place struct {
 	aws bool
 	// needsFormat8: only workers with Hello.knows_format8.
 	needsFormat8 bool
+	// needsFormat9: only workers with Hello.knows_format9.
+	needsFormat9 bool
 	// isLocal: no launched workers. The job came through .volley, with the paths and variables of that machine, and
 	// names neither a pool nor a queue.
 	isLocal bool
@@ -54,6 +56,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	place.needsFormat8 = sharding.NeedsFormat8(spec)
+	place.needsFormat9 = needsFormat9(spec)
 	place.isLocal = len(spec.GetBaseEnv()) > 0 && p.GetPool() == "" && spec.GetQueue() == builtin.Queue
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
@@ -90,6 +93,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	}
 	if place.needsFormat8 {
 		parts = append(parts, "written values")
+	}
+	if place.needsFormat9 {
+		parts = append(parts, "format 9")
 	}
 	if place.image = newImageNeeds(spec); place.image != nil {
 		parts = append(parts, place.image.key())
@@ -143,7 +149,7 @@ func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w
 
 func (p *Place) isTooOld(w *Worker) bool {
 	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() ||
-		p.needsFormat8 && !w.Hello.GetKnowsFormat8() ||
+		p.needsFormat8 && !w.Hello.GetKnowsFormat8() || p.needsFormat9 && !w.Hello.GetKnowsFormat9() ||
 		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
 }
 

@@ -168,7 +168,7 @@ func (w *Worker) hello() *volleyv1.Hello {
 		NodeId: w.o.NodeID, Name: w.o.Name, Epoch: w.o.Epoch, Version: "test", Platform: "linux/amd64",
 		Capacity: &volleyv1.Resources{CpuMilli: w.o.CPUs * 1000, MemoryBytes: 1 << 40, Gpu: int64(len(w.o.Devices))}, PeerAddr: w.o.PeerAddr,
 		Devices: w.o.Devices, Pool: w.o.Pool, Zone: w.o.Zone, Machine: w.o.Machine, KnowsRecords: true, KnowsGpuNumbers: true, KnowsAwsJobs: true, Images: w.o.Images,
-		KnowsFormat8: true,
+		KnowsFormat8: true, KnowsFormat9: true,
 	}
 	w.core.Hello(h, now)
 	return h

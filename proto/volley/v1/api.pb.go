@@ -3276,9 +3276,12 @@ type ListResultsRequest struct {
 	// read, so rows lack params, metric and the destinations of files.
 	OnlyOutputs bool `protobuf:"varint,400,opt,name=only_outputs,json=onlyOutputs,proto3" json:"only_outputs,omitempty"`
 	// Tasks or records before this one are left out. Not with RESULT_ORDER_METRIC.
-	FirstIndex    uint64 `protobuf:"varint,360,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FirstIndex uint64 `protobuf:"varint,360,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// With RESULT_ORDER_METRIC and Metric.over: only the best task of each
+	// ScoreGroup. `ranked` still counts tasks.
+	OnePerScoreGroup bool `protobuf:"varint,520,opt,name=one_per_score_group,json=onePerScoreGroup,proto3" json:"one_per_score_group,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListResultsRequest) Reset() {
@@ -3372,6 +3375,13 @@ func (x *ListResultsRequest) GetFirstIndex() uint64 {
 		return x.FirstIndex
 	}
 	return 0
+}
+
+func (x *ListResultsRequest) GetOnePerScoreGroup() bool {
+	if x != nil {
+		return x.OnePerScoreGroup
+	}
+	return false
 }
 
 type ListResultsResponse struct {
@@ -5372,7 +5382,9 @@ type GetServerInfoResponse struct {
 	KnowsGroups bool `protobuf:"varint,24,opt,name=knows_groups,json=knowsGroups,proto3" json:"knows_groups,omitempty"`
 	// Jobs that need Hello.knows_format8 can run. False: a coordinator, or
 	// every connected worker, is older and would ignore what they need.
-	KnowsFormat8  bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	// The same for Hello.knows_format9.
+	KnowsFormat9  bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5494,6 +5506,13 @@ func (x *GetServerInfoResponse) GetKnowsGroups() bool {
 func (x *GetServerInfoResponse) GetKnowsFormat8() bool {
 	if x != nil {
 		return x.KnowsFormat8
+	}
+	return false
+}
+
+func (x *GetServerInfoResponse) GetKnowsFormat9() bool {
+	if x != nil {
+		return x.KnowsFormat9
 	}
 	return false
 }
@@ -6454,7 +6473,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xc2\x02\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xf2\x02\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
@@ -6465,7 +6484,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x06follow\x18x \x01(\bR\x06follow\x12\"\n" +
 	"\fonly_outputs\x18\x90\x03 \x01(\bR\vonlyOutputs\x12 \n" +
 	"\vfirst_index\x18\xe8\x02 \x01(\x04R\n" +
-	"firstIndex\"p\n" +
+	"firstIndex\x12.\n" +
+	"\x13one_per_score_group\x18\x88\x04 \x01(\bR\x10onePerScoreGroup\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +
@@ -6662,7 +6682,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xcb\x03\n" +
+	"\x14GetServerInfoRequest\"\xf1\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -6678,7 +6698,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12!\n" +
 	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\x12!\n" +
 	"\fknows_groups\x18\x18 \x01(\bR\vknowsGroups\x12#\n" +
-	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\"\xcc\x01\n" +
+	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
+	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +

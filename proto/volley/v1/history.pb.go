@@ -33,8 +33,10 @@ type ListHistoriesRequest struct {
 	// Asks for what this attempt of one task has used, in place of its metrics. The
 	// only response has `usage`.
 	UsageOfAttempt uint32 `protobuf:"varint,360,opt,name=usage_of_attempt,json=usageOfAttempt,proto3" json:"usage_of_attempt,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only the job's metric, and of that the best value and the last.
+	OnlyBestAndLast bool `protobuf:"varint,520,opt,name=only_best_and_last,json=onlyBestAndLast,proto3" json:"only_best_and_last,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListHistoriesRequest) Reset() {
@@ -100,6 +102,13 @@ func (x *ListHistoriesRequest) GetUsageOfAttempt() uint32 {
 		return x.UsageOfAttempt
 	}
 	return 0
+}
+
+func (x *ListHistoriesRequest) GetOnlyBestAndLast() bool {
+	if x != nil {
+		return x.OnlyBestAndLast
+	}
+	return false
 }
 
 // ListHistoriesResponse is the history of one task.
@@ -251,14 +260,15 @@ var File_volley_v1_history_proto protoreflect.FileDescriptor
 
 const file_volley_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x17volley/v1/history.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\"\xb0\x01\n" +
+	"\x17volley/v1/history.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\"\xde\x01\n" +
 	"\x14ListHistoriesRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
 	"max_values\x18\x02 \x01(\rR\tmaxValues\x12!\n" +
 	"\frunning_only\x18\x03 \x01(\bR\vrunningOnly\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12)\n" +
-	"\x10usage_of_attempt\x18\xe8\x02 \x01(\rR\x0eusageOfAttempt\"\x9d\x01\n" +
+	"\x10usage_of_attempt\x18\xe8\x02 \x01(\rR\x0eusageOfAttempt\x12,\n" +
+	"\x12only_best_and_last\x18\x88\x04 \x01(\bR\x0fonlyBestAndLast\"\x9d\x01\n" +
 	"\x15ListHistoriesResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.volley.v1.ChildR\x04task\x12/\n" +
 	"\x06series\x18\x02 \x03(\v2\x17.volley.v1.MetricSeriesR\x06series\x12-\n" +

@@ -815,6 +815,9 @@ type JobSpec struct {
 	Provenance *Provenance `protobuf:"bytes,60,opt,name=provenance,proto3" json:"provenance,omitempty"`
 	// Needs `metric`, and an array or sweep. Not part of the identity of a point.
 	Stop *StopRule `protobuf:"bytes,130,opt,name=stop,proto3" json:"stop,omitempty"`
+	// Set by the coordinator, with Metric.over: for each task the next one of its
+	// ScoreGroup, and for the last task of a group the first.
+	NextInScoreGroup []uint32 `protobuf:"varint,520,rep,packed,name=next_in_score_group,json=nextInScoreGroup,proto3" json:"next_in_score_group,omitempty"`
 	// The job is a flow: it has no command, and its tasks are its steps.
 	Flow *Flow `protobuf:"bytes,180,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Set by the coordinator, in the job of a step.
@@ -1192,6 +1195,13 @@ func (x *JobSpec) GetProvenance() *Provenance {
 func (x *JobSpec) GetStop() *StopRule {
 	if x != nil {
 		return x.Stop
+	}
+	return nil
+}
+
+func (x *JobSpec) GetNextInScoreGroup() []uint32 {
+	if x != nil {
+		return x.NextInScoreGroup
 	}
 	return nil
 }
@@ -4644,7 +4654,14 @@ type Metric struct {
 	// A regular expression (RE2) for the lines that tasks print. Its group without
 	// a name is the metric, the group "step" the step, and other named groups are
 	// other metrics. If set, it and `name` are part of the identity of a point.
-	Pattern       string `protobuf:"bytes,130,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	Pattern string `protobuf:"bytes,130,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// Which of a task's values is its score. Needs Hello.knows_format9.
+	Score Score `protobuf:"varint,520,opt,name=score,proto3,enum=volley.v1.Score" json:"score,omitempty"`
+	// With SCORE_MEAN: how many values, 1 to 100.
+	MeanOfLast uint32 `protobuf:"varint,521,opt,name=mean_of_last,json=meanOfLast,proto3" json:"mean_of_last,omitempty"`
+	// Parameters of the sweep, such as the seed. Points that differ only in these
+	// are a ScoreGroup.
+	Over          []string `protobuf:"bytes,522,rep,name=over,proto3" json:"over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4698,6 +4715,27 @@ func (x *Metric) GetPattern() string {
 		return x.Pattern
 	}
 	return ""
+}
+
+func (x *Metric) GetScore() Score {
+	if x != nil {
+		return x.Score
+	}
+	return Score_SCORE_UNSPECIFIED
+}
+
+func (x *Metric) GetMeanOfLast() uint32 {
+	if x != nil {
+		return x.MeanOfLast
+	}
+	return 0
+}
+
+func (x *Metric) GetOver() []string {
+	if x != nil {
+		return x.Over
+	}
+	return nil
 }
 
 // Input is a file that the job names.
@@ -5054,7 +5092,8 @@ type Job struct {
 	// Attempts that ended because a node was lost.
 	LostAttempts uint64   `protobuf:"varint,14,opt,name=lost_attempts,json=lostAttempts,proto3" json:"lost_attempts,omitempty"`
 	Labels       []*Label `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty"`
-	// The best task so far when the job has a metric.
+	// The best task so far when the job has a metric. With Metric.over: the best
+	// task of the best complete ScoreGroup, with the mean of that group.
 	Best   *Best   `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
 	Metric *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Sum of the durations of recorded attempts, in milliseconds.
@@ -6072,8 +6111,10 @@ type Child struct {
 	Output string `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
 	// Its outputs, sorted by name. In most maps they belong to records, not tasks.
 	Files []*OutputFile `protobuf:"bytes,100,rep,name=files,proto3" json:"files,omitempty"`
-	// Value of the job's metric.
+	// Its score: the value of the job's metric that Metric.score chooses.
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
+	// With Metric.over, in listings of tasks.
+	ScoreGroup *ScoreGroup `protobuf:"bytes,520,opt,name=score_group,json=scoreGroup,proto3" json:"score_group,omitempty"`
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
 	ReusedFrom string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
 	// In a sweep with `multi_node`: the id of the point job that has the task's
@@ -6183,6 +6224,13 @@ func (x *Child) GetMetric() float64 {
 		return *x.Metric
 	}
 	return 0
+}
+
+func (x *Child) GetScoreGroup() *ScoreGroup {
+	if x != nil {
+		return x.ScoreGroup
+	}
+	return nil
 }
 
 func (x *Child) GetReusedFrom() string {
@@ -6410,7 +6458,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x86\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6472,7 +6520,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"provenance\x18< \x01(\v2\x15.volley.v1.ProvenanceB\x04\x80\xd3\x18\bR\n" +
 	"provenance\x12.\n" +
-	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\x12*\n" +
+	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\x124\n" +
+	"\x13next_in_score_group\x18\x88\x04 \x03(\rB\x04\x80\xd3\x18\tR\x10nextInScoreGroup\x12*\n" +
 	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
 	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x120\n" +
 	"\x06firing\x18\xb6\x01 \x01(\v2\x11.volley.v1.FiringB\x04\x80\xd3\x18\bR\x06firing\x120\n" +
@@ -6756,11 +6805,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"LateValues\x12\x1a\n" +
 	"\x05steps\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05steps\x12.\n" +
-	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"b\n" +
+	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"\xd5\x01\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\x12\x1f\n" +
-	"\apattern\x18\x82\x01 \x01(\tB\x04\x80\xd3\x18\bR\apattern\"\xbe\x02\n" +
+	"\apattern\x18\x82\x01 \x01(\tB\x04\x80\xd3\x18\bR\apattern\x12-\n" +
+	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
+	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
+	"meanOfLast\x12\x19\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xbe\x02\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -6908,7 +6961,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xe4\x05\n" +
+	"\x12_memory_busy_milli\"\x9d\x06\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -6916,7 +6969,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06params\x18\x04 \x01(\tR\x06params\x12\x16\n" +
 	"\x06output\x18\x05 \x01(\tR\x06output\x12+\n" +
 	"\x05files\x18d \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x1b\n" +
-	"\x06metric\x18\x06 \x01(\x01H\x00R\x06metric\x88\x01\x01\x12\x1f\n" +
+	"\x06metric\x18\x06 \x01(\x01H\x00R\x06metric\x88\x01\x01\x127\n" +
+	"\vscore_group\x18\x88\x04 \x01(\v2\x15.volley.v1.ScoreGroupR\n" +
+	"scoreGroup\x12\x1f\n" +
 	"\vreused_from\x18\a \x01(\tR\n" +
 	"reusedFrom\x12\x1c\n" +
 	"\tpoint_job\x18\x8c\x01 \x01(\tR\bpointJob\x12\x1e\n" +
@@ -7112,10 +7167,12 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*BusinessCalendar)(nil), // 77: volley.v1.BusinessCalendar
 	(*Submitter)(nil),        // 78: volley.v1.Submitter
 	(*Grow)(nil),             // 79: volley.v1.Grow
-	(*ImageWait)(nil),        // 80: volley.v1.ImageWait
-	(*Wait)(nil),             // 81: volley.v1.Wait
-	(*OutputFile)(nil),       // 82: volley.v1.OutputFile
-	(*EarlyStop)(nil),        // 83: volley.v1.EarlyStop
+	(Score)(0),               // 80: volley.v1.Score
+	(*ImageWait)(nil),        // 81: volley.v1.ImageWait
+	(*Wait)(nil),             // 82: volley.v1.Wait
+	(*OutputFile)(nil),       // 83: volley.v1.OutputFile
+	(*ScoreGroup)(nil),       // 84: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),        // 85: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7196,30 +7253,32 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	50, // 75: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
 	27, // 76: volley.v1.LateValues.values:type_name -> volley.v1.Label
 	9,  // 77: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 78: volley.v1.Job.state:type_name -> volley.v1.JobState
-	54, // 79: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27, // 80: volley.v1.Job.labels:type_name -> volley.v1.Label
-	59, // 81: volley.v1.Job.best:type_name -> volley.v1.Best
-	51, // 82: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	58, // 83: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	57, // 84: volley.v1.Job.cost:type_name -> volley.v1.Money
-	56, // 85: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	80, // 86: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	71, // 87: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	81, // 88: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	61, // 89: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 90: volley.v1.Child.state:type_name -> volley.v1.JobState
-	60, // 91: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	82, // 92: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	64, // 93: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	63, // 94: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	83, // 95: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 96: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	97, // [97:97] is the sub-list for method output_type
-	97, // [97:97] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	80, // 78: volley.v1.Metric.score:type_name -> volley.v1.Score
+	0,  // 79: volley.v1.Job.state:type_name -> volley.v1.JobState
+	54, // 80: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27, // 81: volley.v1.Job.labels:type_name -> volley.v1.Label
+	59, // 82: volley.v1.Job.best:type_name -> volley.v1.Best
+	51, // 83: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	58, // 84: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	57, // 85: volley.v1.Job.cost:type_name -> volley.v1.Money
+	56, // 86: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	81, // 87: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	71, // 88: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	82, // 89: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	61, // 90: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 91: volley.v1.Child.state:type_name -> volley.v1.JobState
+	60, // 92: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	83, // 93: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	84, // 94: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	64, // 95: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	63, // 96: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	85, // 97: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10, // 98: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }

@@ -21,6 +21,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Score is how the values that a task has reported become the one that ranks it.
+type Score int32
+
+const (
+	// The last value.
+	Score_SCORE_UNSPECIFIED Score = 0
+	// The best finite value.
+	Score_SCORE_BEST Score = 1
+	// The mean of the last values. There is none unless all of them are finite.
+	Score_SCORE_MEAN Score = 2
+)
+
+// Enum value maps for Score.
+var (
+	Score_name = map[int32]string{
+		0: "SCORE_UNSPECIFIED",
+		1: "SCORE_BEST",
+		2: "SCORE_MEAN",
+	}
+	Score_value = map[string]int32{
+		"SCORE_UNSPECIFIED": 0,
+		"SCORE_BEST":        1,
+		"SCORE_MEAN":        2,
+	}
+)
+
+func (x Score) Enum() *Score {
+	p := new(Score)
+	*p = x
+	return p
+}
+
+func (x Score) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Score) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_metric_proto_enumTypes[0].Descriptor()
+}
+
+func (Score) Type() protoreflect.EnumType {
+	return &file_volley_v1_metric_proto_enumTypes[0]
+}
+
+func (x Score) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Score.Descriptor instead.
+func (Score) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{0}
+}
+
 type StopMethod int32
 
 const (
@@ -57,11 +110,11 @@ func (x StopMethod) String() string {
 }
 
 func (StopMethod) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_metric_proto_enumTypes[0].Descriptor()
+	return file_volley_v1_metric_proto_enumTypes[1].Descriptor()
 }
 
 func (StopMethod) Type() protoreflect.EnumType {
-	return &file_volley_v1_metric_proto_enumTypes[0]
+	return &file_volley_v1_metric_proto_enumTypes[1]
 }
 
 func (x StopMethod) Number() protoreflect.EnumNumber {
@@ -70,7 +123,7 @@ func (x StopMethod) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StopMethod.Descriptor instead.
 func (StopMethod) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{0}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{1}
 }
 
 // MetricSeries is the history of one metric of one task.
@@ -280,6 +333,107 @@ func (x *HistoryUpdate) GetAtRung() bool {
 	return false
 }
 
+// ScoreGroup is the tasks whose points differ only in the parameters of
+// Metric.over. They rank together, by their mean score.
+type ScoreGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its lowest index.
+	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	// How many tasks it has, and how many of them have succeeded with a score.
+	Tasks  uint32 `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Scored uint32 `protobuf:"varint,3,opt,name=scored,proto3" json:"scored,omitempty"`
+	// The mean and the sample standard deviation of those scores; 0 if there are
+	// too few.
+	Mean   float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
+	Stddev float64 `protobuf:"fixed64,5,opt,name=stddev,proto3" json:"stddev,omitempty"`
+	// The task with the best of those scores.
+	BestIndex uint64 `protobuf:"varint,6,opt,name=best_index,json=bestIndex,proto3" json:"best_index,omitempty"`
+	// All tasks have a score, and none was stopped early. Other groups rank after
+	// the complete ones.
+	Complete      bool `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScoreGroup) Reset() {
+	*x = ScoreGroup{}
+	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScoreGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScoreGroup) ProtoMessage() {}
+
+func (x *ScoreGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScoreGroup.ProtoReflect.Descriptor instead.
+func (*ScoreGroup) Descriptor() ([]byte, []int) {
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ScoreGroup) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetTasks() uint32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetScored() uint32 {
+	if x != nil {
+		return x.Scored
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetMean() float64 {
+	if x != nil {
+		return x.Mean
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetStddev() float64 {
+	if x != nil {
+		return x.Stddev
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetBestIndex() uint64 {
+	if x != nil {
+		return x.BestIndex
+	}
+	return 0
+}
+
+func (x *ScoreGroup) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
 // StopRule stops running tasks whose metric is worse than that of the others at
 // the same step. The steps at which it compares are its rungs.
 type StopRule struct {
@@ -300,7 +454,7 @@ type StopRule struct {
 
 func (x *StopRule) Reset() {
 	*x = StopRule{}
-	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	mi := &file_volley_v1_metric_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +466,7 @@ func (x *StopRule) String() string {
 func (*StopRule) ProtoMessage() {}
 
 func (x *StopRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	mi := &file_volley_v1_metric_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +479,7 @@ func (x *StopRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRule.ProtoReflect.Descriptor instead.
 func (*StopRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StopRule) GetMethod() StopMethod {
@@ -381,7 +535,7 @@ type EarlyStop struct {
 
 func (x *EarlyStop) Reset() {
 	*x = EarlyStop{}
-	mi := &file_volley_v1_metric_proto_msgTypes[4]
+	mi := &file_volley_v1_metric_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +547,7 @@ func (x *EarlyStop) String() string {
 func (*EarlyStop) ProtoMessage() {}
 
 func (x *EarlyStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_metric_proto_msgTypes[4]
+	mi := &file_volley_v1_metric_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +560,7 @@ func (x *EarlyStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyStop.ProtoReflect.Descriptor instead.
 func (*EarlyStop) Descriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EarlyStop) GetMethod() StopMethod {
@@ -469,7 +623,17 @@ const file_volley_v1_metric_proto_rawDesc = "" +
 	"\ahistory\x18\x03 \x01(\fB\x04\x80\xd3\x18\bR\ahistory\x12\x1a\n" +
 	"\x05whole\x18\x04 \x01(\bB\x04\x80\xd3\x18\bR\x05whole\x12\x1e\n" +
 	"\aresumed\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\aresumed\x12\x1d\n" +
-	"\aat_rung\x18\x06 \x01(\bB\x04\x80\xd3\x18\bR\x06atRung\"\xc2\x01\n" +
+	"\aat_rung\x18\x06 \x01(\bB\x04\x80\xd3\x18\bR\x06atRung\"\xb7\x01\n" +
+	"\n" +
+	"ScoreGroup\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\rR\x05tasks\x12\x16\n" +
+	"\x06scored\x18\x03 \x01(\rR\x06scored\x12\x12\n" +
+	"\x04mean\x18\x04 \x01(\x01R\x04mean\x12\x16\n" +
+	"\x06stddev\x18\x05 \x01(\x01R\x06stddev\x12\x1d\n" +
+	"\n" +
+	"best_index\x18\x06 \x01(\x04R\tbestIndex\x12\x1a\n" +
+	"\bcomplete\x18\a \x01(\bR\bcomplete\"\xc2\x01\n" +
 	"\bStopRule\x123\n" +
 	"\x06method\x18\x01 \x01(\x0e2\x15.volley.v1.StopMethodB\x04\x80\xd3\x18\bR\x06method\x12\x1f\n" +
 	"\bmin_step\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\aminStep\x12\x1f\n" +
@@ -482,7 +646,13 @@ const file_volley_v1_metric_proto_rawDesc = "" +
 	"\x05value\x18\x03 \x01(\x01B\x04\x80\xd3\x18\bR\x05value\x12\x1c\n" +
 	"\x06cutoff\x18\x04 \x01(\x01B\x04\x80\xd3\x18\bR\x06cutoff\x12\x1a\n" +
 	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\x05tasks\x12\x1c\n" +
-	"\x06better\x18\x06 \x01(\x04B\x04\x80\xd3\x18\bR\x06better*W\n" +
+	"\x06better\x18\x06 \x01(\x04B\x04\x80\xd3\x18\bR\x06better*>\n" +
+	"\x05Score\x12\x15\n" +
+	"\x11SCORE_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"SCORE_BEST\x10\x01\x12\x0e\n" +
+	"\n" +
+	"SCORE_MEAN\x10\x02*W\n" +
 	"\n" +
 	"StopMethod\x12\x1b\n" +
 	"\x17STOP_METHOD_UNSPECIFIED\x10\x00\x12\x14\n" +
@@ -501,20 +671,22 @@ func file_volley_v1_metric_proto_rawDescGZIP() []byte {
 	return file_volley_v1_metric_proto_rawDescData
 }
 
-var file_volley_v1_metric_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_volley_v1_metric_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_volley_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_volley_v1_metric_proto_goTypes = []any{
-	(StopMethod)(0),       // 0: volley.v1.StopMethod
-	(*MetricSeries)(nil),  // 1: volley.v1.MetricSeries
-	(*MetricHistory)(nil), // 2: volley.v1.MetricHistory
-	(*HistoryUpdate)(nil), // 3: volley.v1.HistoryUpdate
-	(*StopRule)(nil),      // 4: volley.v1.StopRule
-	(*EarlyStop)(nil),     // 5: volley.v1.EarlyStop
+	(Score)(0),            // 0: volley.v1.Score
+	(StopMethod)(0),       // 1: volley.v1.StopMethod
+	(*MetricSeries)(nil),  // 2: volley.v1.MetricSeries
+	(*MetricHistory)(nil), // 3: volley.v1.MetricHistory
+	(*HistoryUpdate)(nil), // 4: volley.v1.HistoryUpdate
+	(*ScoreGroup)(nil),    // 5: volley.v1.ScoreGroup
+	(*StopRule)(nil),      // 6: volley.v1.StopRule
+	(*EarlyStop)(nil),     // 7: volley.v1.EarlyStop
 }
 var file_volley_v1_metric_proto_depIdxs = []int32{
-	1, // 0: volley.v1.MetricHistory.series:type_name -> volley.v1.MetricSeries
-	0, // 1: volley.v1.StopRule.method:type_name -> volley.v1.StopMethod
-	0, // 2: volley.v1.EarlyStop.method:type_name -> volley.v1.StopMethod
+	2, // 0: volley.v1.MetricHistory.series:type_name -> volley.v1.MetricSeries
+	1, // 1: volley.v1.StopRule.method:type_name -> volley.v1.StopMethod
+	1, // 2: volley.v1.EarlyStop.method:type_name -> volley.v1.StopMethod
 	3, // [3:3] is the sub-list for method output_type
 	3, // [3:3] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
@@ -533,8 +705,8 @@ func file_volley_v1_metric_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_metric_proto_rawDesc), len(file_volley_v1_metric_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   5,
+			NumEnums:      2,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1419,6 +1419,8 @@ type Hello struct {
 	// It knows the fields with since_format 8. Other workers get no tasks of jobs
 	// that need one. A coordinator that does not know this field keeps it.
 	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
+	// It knows what jobs of format 9 ask of a worker, such as Metric.score.
+	KnowsFormat9 bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
 	// The launch that has started it. Empty: it was started by hand.
 	LaunchId      string `protobuf:"bytes,41,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1612,6 +1614,13 @@ func (x *Hello) GetRereadsCondemnedBlocks() bool {
 func (x *Hello) GetKnowsFormat8() bool {
 	if x != nil {
 		return x.KnowsFormat8
+	}
+	return false
+}
+
+func (x *Hello) GetKnowsFormat9() bool {
+	if x != nil {
+		return x.KnowsFormat9
 	}
 	return false
 }
@@ -4105,7 +4114,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xd5\x06\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xfb\x06\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4130,7 +4139,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
 	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x129\n" +
 	"\x18rereads_condemned_blocks\x18\xd4\x02 \x01(\bR\x16rereadsCondemnedBlocks\x12#\n" +
-	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12!\n" +
+	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
+	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12!\n" +
 	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +

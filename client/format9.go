@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package client
+
+import (
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// featureOfFormat9 names, for users, something in a job that a cluster without knows_format9 would ignore; empty: nothing.
+func featureOfFormat9(spec *volleyv1.JobSpec) string {
+	switch {
+	case spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED:
+		return "`metric.score`"
+	case len(spec.GetMetric().GetOver()) > 0:
+		return "`metric.over`"
+	case spec.GetHasFormats() && (hasFormatForFalse(spec.GetRun()) || slices.ContainsFunc(spec.GetCommand(), hasFormatForFalse)):
+		return "{args:negatable} and {args:explicit}"
+	}
+	for _, step := range spec.GetFlow().GetSteps() {
+		feature := featureOfFormat9(step.GetSpec())
+		if feature != "" {
+			return feature
+		}
+	}
+	return ""
+}
+
+func hasFormatForFalse(template string) bool {
+	return strings.Contains(template, "!:negatable}") || strings.Contains(template, "!:explicit}")
+}

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// FormatScores adds Metric.score and Metric.over.
+const FormatScores = 9
+
+// needsFormat9 reports whether a worker without Hello.knows_format9 would ignore something that the tasks of a job need.
+func needsFormat9(spec *volleyv1.JobSpec) bool {
+	return spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED ||
+		sharding.HasFormatsForFalse(spec)
+}
