@@ -5,6 +5,7 @@ package sharding
 import (
 	"math"
 	"math/bits"
+	"sort"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -19,7 +20,7 @@ type axis struct {
 	// sampled.
 	n      uint64
 	values []Value // shapeList
-	log    bool    // shapeFloat, and continuous shapeInt
+	log    bool    // shapeFloat, continuous shapeInt, and the list of logInts
 	// Bounds: as given for floats, widened by a half for continuous ints.
 	min, max       float64
 	logMin, logMax float64
@@ -27,6 +28,11 @@ type axis struct {
 	first, last    int64
 	step           uint64 // shapeInt
 	kinds          kindSet
+	// weightSums has for each value of a list the probability of it and all before; nil: they are equally likely.
+	weightSums []float64
+	// quantiles are FloatRange.quantiles as fractions of the scale, from 0 to 1; nil: it is uniform.
+	quantiles []float64
+	multiple  float64 // FloatRange.multiple_of
 }
 
 type axisShape uint8
@@ -65,11 +71,21 @@ func (a *axis) value(d uint64) Value {
 
 // draw returns the value at the fraction x/2^64 of the axis.
 func (a *axis) draw(x uint64) Value {
+	t := float64(x>>11) / (1 << 53)
+	if a.weightSums != nil {
+		return a.values[sort.SearchFloat64s(a.weightSums, t)]
+	}
 	if a.n > 0 {
 		d, _ := bits.Mul64(x, a.n)
 		return a.value(d)
 	}
-	f := a.at(float64(x>>11) / (1 << 53))
+	if a.quantiles != nil {
+		t = interpolate(a.quantiles, t)
+	}
+	f := a.at(t)
+	if a.multiple > 0 {
+		return nearestMultiple(f, a.multiple)
+	}
 	if a.shape == shapeFloat {
 		return FloatValue(f)
 	}
@@ -99,9 +115,17 @@ func newAxis(p *volleyv1.Param, rules axisRules) (axis, error) {
 	path := "sweep.params." + WrittenName(p)
 	switch x := p.GetAxis().(type) {
 	case *volleyv1.Param_Choices:
-		return choicesAxis(path, x.Choices.GetValues(), rules)
+		a, err := choicesAxis(path, x.Choices.GetValues(), rules)
+		if err != nil {
+			return axis{}, err
+		}
+		return withWeights(path, a, x.Choices.GetWeights())
 	case *volleyv1.Param_FloatRange:
-		return floatAxis(path, x.FloatRange, rules)
+		a, err := floatAxis(path, x.FloatRange, rules)
+		if err != nil {
+			return axis{}, err
+		}
+		return withDistribution(path, a, x.FloatRange)
 	case *volleyv1.Param_IntRange:
 		return intAxis(path, x.IntRange, rules)
 	case *volleyv1.Param_Repeat:
@@ -308,7 +332,7 @@ func logInts(path string, a axis, n uint64) (axis, error) {
 			last = v
 		}
 	}
-	return axis{shape: shapeList, n: uint64(len(list)), values: list, kinds: kindInt}, nil
+	return axis{shape: shapeList, n: uint64(len(list)), values: list, log: true, kinds: kindInt}, nil
 }
 
 func utoa(n uint64) string { return strconv.FormatUint(n, 10) }

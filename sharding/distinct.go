@@ -22,7 +22,7 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 		return nil, false
 	}
 	for p, a := range s.axes {
-		if a.shape == shapeFloat && a.n == 0 && s.whens[p] == nil {
+		if a.shape == shapeFloat && a.n == 0 && a.multiple == 0 && s.whens[p] == nil {
 			return nil, false // continuous
 		}
 	}
@@ -32,6 +32,11 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 	}
 	if d.add(s, want); d.count() == want {
 		return nil, false
+	}
+	sw = proto.CloneOf(sw)
+	sw.StartupPoints = 0
+	if sw.Sampler == volleyv1.Sampler_SAMPLER_TPE {
+		sw.Sampler = volleyv1.Sampler_SAMPLER_RANDOM
 	}
 	grid := proto.CloneOf(sw)
 	grid.Sampler, grid.Points, grid.Seed = volleyv1.Sampler_SAMPLER_GRID, 0, 0

@@ -71,6 +71,12 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)
 	}
+	if agent := spec.GetSpace().GetSweep().GetWandb(); agent != nil { // the program gets its parameters another way
+		b = binary.AppendUvarint(append(b, 'W'), uint64(len(agent.GetGroups())))
+		for _, group := range agent.GetGroups() {
+			b = appendField(b, group)
+		}
+	}
 	if c := spec.GetContainer(); c != nil {
 		b = appendContainer(append(b, 'o'), c)
 	}

@@ -155,6 +155,17 @@ func (p Point) All() iter.Seq2[string, Value] {
 	}
 }
 
+// AllWritten is All with the names as the user wrote them.
+func (p Point) AllWritten() iter.Seq2[string, Value] {
+	return func(yield func(string, Value) bool) {
+		for i, v := range p.values {
+			if v.Present() && !yield(p.names.written(i), v) {
+				return
+			}
+		}
+	}
+}
+
 // AppendJSON appends the point as one JSON object in the order of
 // declaration. A column such as "first name" is there as first_name too.
 func (p Point) AppendJSON(dst []byte) []byte {

@@ -27,7 +27,7 @@ type spaceBuilder struct {
 }
 
 func isSampled(s volleyv1.Sampler) bool {
-	return s == volleyv1.Sampler_SAMPLER_RANDOM || s == volleyv1.Sampler_SAMPLER_SOBOL || s == volleyv1.Sampler_SAMPLER_LHS
+	return s == volleyv1.Sampler_SAMPLER_RANDOM || s == volleyv1.Sampler_SAMPLER_SOBOL || s == volleyv1.Sampler_SAMPLER_LHS || s == volleyv1.Sampler_SAMPLER_TPE
 }
 
 func isTable(s volleyv1.Sampler) bool {
@@ -86,7 +86,7 @@ func checkSampler(sw *volleyv1.Sweep) error {
 	name := samplerName(sw.GetSampler())
 	switch s := sw.GetSampler(); {
 	case name == "":
-		return errAt("sweep.sampler", s.String(), "unknown sampler; use grid, zip, random, sobol, lhs, list or file")
+		return errAt("sweep.sampler", s.String(), "unknown sampler; use grid, zip, random, sobol, lhs, tpe, list or file")
 	case isSampled(s) && sw.GetPoints() == 0:
 		return errAt("sweep.points", "", "%s needs points: how many to draw, at least 1", name)
 	case !isSampled(s) && sw.GetPoints() != 0:
@@ -99,6 +99,8 @@ func checkSampler(sw *volleyv1.Sweep) error {
 		return errAt("sweep.params", "", "there are no parameters; for plain indexes use array")
 	case len(sw.GetParams()) > MaxParams:
 		return errAt("sweep.params", "", "%d parameters; at most %d", len(sw.GetParams()), MaxParams)
+	case (s == volleyv1.Sampler_SAMPLER_TPE) != (sw.GetStartupPoints() > 0):
+		return errAt("sweep.startupPoints", utoa(sw.GetStartupPoints()), "tpe needs at least 1, and other samplers take none")
 	case s != volleyv1.Sampler_SAMPLER_RANDOM && sw.GetPoints() > MaxSequence:
 		return errAt("sweep.points", utoa(sw.GetPoints()), "%s has at most 2^53 points", name)
 	case sw.GetPoints() > MaxPoints:
@@ -457,7 +459,7 @@ func (b *spaceBuilder) buildRows(s *Space) error {
 	return nil
 }
 
-// buildSample prepares RANDOM, SOBOL and LHS. Candidate c is repetition
+// buildSample prepares RANDOM, SOBOL, LHS and TPE. Candidate c is repetition
 // c % reps of draw c / reps.
 func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep) error {
 	s.draws, s.reps = sw.GetPoints(), 1
@@ -476,6 +478,9 @@ func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep) error {
 		return errAt("sweep.points", utoa(s.draws), "%d points × %d repetitions are more than 2^63-1", s.draws, s.reps)
 	}
 	s.size = lo
+	if err := checkAdaptive(s); err != nil {
+		return err
+	}
 	b.seedStreams(s, sw.GetSeed())
 	return b.filterCandidates(s)
 }

@@ -78,7 +78,8 @@ func (x *Grow) GetMaxDepth() uint32 {
 	return 0
 }
 
-// AddedRecord is a record that a row has added to a map.
+// AddedRecord is a record that a row has added to a map, or a point that was
+// drawn for a sweep with SAMPLER_TPE.
 type AddedRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`

@@ -222,6 +222,10 @@ const (
 	Sampler_SAMPLER_LIST Sampler = 6
 	// The rows of `table`, read from a CSV or JSON-lines file at submit.
 	Sampler_SAMPLER_FILE Sampler = 7
+	// Tree-structured Parzen estimator: the coordinator draws each point from the
+	// results so far. Until then its task is PENDING and has no parameters. Needs
+	// JobSpec.metric and Hello.knows_format9.
+	Sampler_SAMPLER_TPE Sampler = 8
 )
 
 // Enum value maps for Sampler.
@@ -235,6 +239,7 @@ var (
 		5: "SAMPLER_LHS",
 		6: "SAMPLER_LIST",
 		7: "SAMPLER_FILE",
+		8: "SAMPLER_TPE",
 	}
 	Sampler_value = map[string]int32{
 		"SAMPLER_UNSPECIFIED": 0,
@@ -245,6 +250,7 @@ var (
 		"SAMPLER_LHS":         5,
 		"SAMPLER_LIST":        6,
 		"SAMPLER_FILE":        7,
+		"SAMPLER_TPE":         8,
 	}
 )
 
@@ -2370,7 +2376,9 @@ type SweepPoint struct {
 	Job   uint64 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// All ranks get the parameters of point `index` of this.
-	Sweep         *Sweep `protobuf:"bytes,3,opt,name=sweep,proto3" json:"sweep,omitempty"`
+	Sweep *Sweep `protobuf:"bytes,3,opt,name=sweep,proto3" json:"sweep,omitempty"`
+	// With SAMPLER_TPE: that point, as a JSON object.
+	DrawnPoint    string `protobuf:"bytes,4,opt,name=drawn_point,json=drawnPoint,proto3" json:"drawn_point,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2424,6 +2432,13 @@ func (x *SweepPoint) GetSweep() *Sweep {
 		return x.Sweep
 	}
 	return nil
+}
+
+func (x *SweepPoint) GetDrawnPoint() string {
+	if x != nil {
+		return x.DrawnPoint
+	}
+	return ""
 }
 
 // NodeGroup overrides the job's settings for some nodes of a multi-node job.
@@ -2733,9 +2748,9 @@ func (*Space_Map) isSpace_Kind() {}
 type Sweep struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Sampler Sampler                `protobuf:"varint,1,opt,name=sampler,proto3,enum=volley.v1.Sampler" json:"sampler,omitempty"`
-	// Number of points for RANDOM, SOBOL and LHS; 0 elsewhere.
+	// Number of points for RANDOM, SOBOL, LHS and TPE; 0 elsewhere.
 	Points uint64 `protobuf:"varint,2,opt,name=points,proto3" json:"points,omitempty"`
-	// Seed of RANDOM, SOBOL and LHS.
+	// Seed of RANDOM, SOBOL, LHS and TPE.
 	Seed uint64 `protobuf:"varint,3,opt,name=seed,proto3" json:"seed,omitempty"`
 	// In the order of the job file; names are unique.
 	Params []*Param `protobuf:"bytes,4,rep,name=params,proto3" json:"params,omitempty"`
@@ -2743,7 +2758,11 @@ type Sweep struct {
 	// part of the space. Empty: none.
 	Exclude string `protobuf:"bytes,5,opt,name=exclude,proto3" json:"exclude,omitempty"`
 	// LIST and FILE only.
-	Table         *Table `protobuf:"bytes,6,opt,name=table,proto3" json:"table,omitempty"`
+	Table *Table `protobuf:"bytes,6,opt,name=table,proto3" json:"table,omitempty"`
+	// TPE only, where it is at least 1: so many points are drawn at random first.
+	StartupPoints uint64 `protobuf:"varint,7,opt,name=startup_points,json=startupPoints,proto3" json:"startup_points,omitempty"`
+	// Set if it comes from a sweep file of Weights & Biases.
+	Wandb         *WandbAgent `protobuf:"bytes,8,opt,name=wandb,proto3" json:"wandb,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2820,6 +2839,68 @@ func (x *Sweep) GetTable() *Table {
 	return nil
 }
 
+func (x *Sweep) GetStartupPoints() uint64 {
+	if x != nil {
+		return x.StartupPoints
+	}
+	return 0
+}
+
+func (x *Sweep) GetWandb() *WandbAgent {
+	if x != nil {
+		return x.Wandb
+	}
+	return nil
+}
+
+// WandbAgent starts tasks as `wandb agent` would: words of the command such as
+// ${args} are expanded, and wandb.config has the point. Needs Hello.knows_format9.
+type WandbAgent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names that hold nested parameters: with "optimizer", the parameter
+	// "optimizer.lr" is the member "lr" of an object.
+	Groups        []string `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WandbAgent) Reset() {
+	*x = WandbAgent{}
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WandbAgent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WandbAgent) ProtoMessage() {}
+
+func (x *WandbAgent) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WandbAgent.ProtoReflect.Descriptor instead.
+func (*WandbAgent) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *WandbAgent) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // Table is rows of values, row-major; an absent cell is a Value with no
 // kind set.
 type Table struct {
@@ -2836,7 +2917,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +2929,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +2942,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Table) GetColumns() []string {
@@ -2910,7 +2991,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3003,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3016,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -3054,7 +3135,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3147,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3160,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Param) GetName() string {
@@ -3176,15 +3257,18 @@ func (*Param_IntRange) isParam_Axis() {}
 func (*Param_Repeat) isParam_Axis() {}
 
 type Choices struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Values        []*Value               `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Values []*Value               `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	// How often each value is drawn, above 0. Empty: equally often. Needs
+	// Hello.knows_format9.
+	Weights       []float64 `protobuf:"fixed64,2,rep,packed,name=weights,proto3" json:"weights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3280,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,12 +3293,19 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Choices) GetValues() []*Value {
 	if x != nil {
 		return x.Values
+	}
+	return nil
+}
+
+func (x *Choices) GetWeights() []float64 {
+	if x != nil {
+		return x.Weights
 	}
 	return nil
 }
@@ -3227,14 +3318,20 @@ type FloatRange struct {
 	Scale Scale                  `protobuf:"varint,3,opt,name=scale,proto3,enum=volley.v1.Scale" json:"scale,omitempty"`
 	// Grid and zip: the number of values, evenly spaced on the scale. Other
 	// samplers quantise to the steps, unless this is 0.
-	Steps         uint64 `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
+	Steps uint64 `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
+	// Ascending numbers between min and max that cut the range into equally likely
+	// parts, each uniform on the scale. Not with `steps`. Needs Hello.knows_format9.
+	Quantiles []float64 `protobuf:"fixed64,5,rep,packed,name=quantiles,proto3" json:"quantiles,omitempty"`
+	// A drawn number is rounded to the nearest multiple of this. 0: it is not. Not
+	// with `steps`. Needs Hello.knows_format9.
+	MultipleOf    float64 `protobuf:"fixed64,6,opt,name=multiple_of,json=multipleOf,proto3" json:"multiple_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3343,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3356,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -3290,6 +3387,20 @@ func (x *FloatRange) GetSteps() uint64 {
 	return 0
 }
 
+func (x *FloatRange) GetQuantiles() []float64 {
+	if x != nil {
+		return x.Quantiles
+	}
+	return nil
+}
+
+func (x *FloatRange) GetMultipleOf() float64 {
+	if x != nil {
+		return x.MultipleOf
+	}
+	return 0
+}
+
 // IntRange is min, min+step, … up to and including max.
 type IntRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3307,7 +3418,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3430,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3443,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -3406,7 +3517,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3529,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3542,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Map) GetOver() string {
@@ -3565,7 +3676,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3688,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3701,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -3690,7 +3801,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3813,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3826,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -3747,7 +3858,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3759,7 +3870,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3772,7 +3883,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -3811,7 +3922,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3934,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3947,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -3917,7 +4028,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4040,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4053,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -4006,7 +4117,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4129,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4142,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -4088,7 +4199,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4211,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4224,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -4143,7 +4254,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4266,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4279,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -4199,7 +4310,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4322,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4335,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -4255,7 +4366,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4267,7 +4378,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4280,7 +4391,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -4325,7 +4436,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4448,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4461,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -4391,7 +4502,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4514,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4527,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -4471,7 +4582,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4483,7 +4594,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4496,7 +4607,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -4603,7 +4714,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4726,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4739,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -4668,7 +4779,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4791,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4804,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Metric) GetName() string {
@@ -4779,7 +4890,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4902,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4915,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Input) GetPath() string {
@@ -4904,7 +5015,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4916,7 +5027,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4929,7 +5040,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -4974,7 +5085,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4986,7 +5097,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4999,7 +5110,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -5159,7 +5270,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5282,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5295,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Job) GetId() string {
@@ -5532,7 +5643,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5544,7 +5655,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5557,7 +5668,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -5626,7 +5737,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5638,7 +5749,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5651,7 +5762,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -5696,7 +5807,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5708,7 +5819,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5721,7 +5832,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -5762,7 +5873,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5774,7 +5885,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5787,7 +5898,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -5837,7 +5948,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5849,7 +5960,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5862,7 +5973,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -5992,7 +6103,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6004,7 +6115,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6017,7 +6128,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -6149,7 +6260,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6161,7 +6272,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6174,7 +6285,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6331,7 +6442,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6343,7 +6454,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6356,7 +6467,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -6398,7 +6509,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6410,7 +6521,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6423,7 +6534,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -6626,12 +6737,14 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06groups\x18\x06 \x03(\v2\x14.volley.v1.NodeGroupR\x06groups\x12\x1b\n" +
 	"\tslurm_env\x18\a \x01(\bR\bslurmEnv\x12#\n" +
 	"\rshare_workers\x18\b \x01(\bR\fshareWorkers\x12\x17\n" +
-	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\"n\n" +
+	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\"\x95\x01\n" +
 	"\n" +
 	"SweepPoint\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x05index\x12,\n" +
-	"\x05sweep\x18\x03 \x01(\v2\x10.volley.v1.SweepB\x04\x80\xd3\x18\bR\x05sweep\"\xd9\x01\n" +
+	"\x05sweep\x18\x03 \x01(\v2\x10.volley.v1.SweepB\x04\x80\xd3\x18\bR\x05sweep\x12%\n" +
+	"\vdrawn_point\x18\x04 \x01(\tB\x04\x80\xd3\x18\tR\n" +
+	"drawnPoint\"\xd9\x01\n" +
 	"\tNodeGroup\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x18\n" +
@@ -6650,14 +6763,19 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05array\x18\x01 \x01(\x04H\x00R\x05array\x12(\n" +
 	"\x05sweep\x18\x02 \x01(\v2\x10.volley.v1.SweepH\x00R\x05sweep\x12\"\n" +
 	"\x03map\x18\x03 \x01(\v2\x0e.volley.v1.MapH\x00R\x03mapB\x06\n" +
-	"\x04kind\"\xcd\x01\n" +
+	"\x04kind\"\xad\x02\n" +
 	"\x05Sweep\x12,\n" +
 	"\asampler\x18\x01 \x01(\x0e2\x12.volley.v1.SamplerR\asampler\x12\x16\n" +
 	"\x06points\x18\x02 \x01(\x04R\x06points\x12\x12\n" +
 	"\x04seed\x18\x03 \x01(\x04R\x04seed\x12(\n" +
 	"\x06params\x18\x04 \x03(\v2\x10.volley.v1.ParamR\x06params\x12\x18\n" +
 	"\aexclude\x18\x05 \x01(\tR\aexclude\x12&\n" +
-	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\"i\n" +
+	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\x12+\n" +
+	"\x0estartup_points\x18\a \x01(\x04B\x04\x80\xd3\x18\tR\rstartupPoints\x121\n" +
+	"\x05wandb\x18\b \x01(\v2\x15.volley.v1.WandbAgentB\x04\x80\xd3\x18\tR\x05wandb\"*\n" +
+	"\n" +
+	"WandbAgent\x12\x1c\n" +
+	"\x06groups\x18\x01 \x03(\tB\x04\x80\xd3\x18\tR\x06groups\"i\n" +
 	"\x05Table\x12\x18\n" +
 	"\acolumns\x18\x01 \x03(\tR\acolumns\x12&\n" +
 	"\x05cells\x18\x02 \x03(\v2\x10.volley.v1.ValueR\x05cells\x12\x1e\n" +
@@ -6681,15 +6799,19 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06repeat\x18\x05 \x01(\x04H\x00R\x06repeat\x12\x12\n" +
 	"\x04when\x18\x06 \x01(\tR\x04when\x12'\n" +
 	"\fwritten_name\x18\a \x01(\tB\x04\x80\xd3\x18\bR\vwrittenNameB\x06\n" +
-	"\x04axis\"3\n" +
+	"\x04axis\"S\n" +
 	"\aChoices\x12(\n" +
-	"\x06values\x18\x01 \x03(\v2\x10.volley.v1.ValueR\x06values\"n\n" +
+	"\x06values\x18\x01 \x03(\v2\x10.volley.v1.ValueR\x06values\x12\x1e\n" +
+	"\aweights\x18\x02 \x03(\x01B\x04\x80\xd3\x18\tR\aweights\"\xb9\x01\n" +
 	"\n" +
 	"FloatRange\x12\x10\n" +
 	"\x03min\x18\x01 \x01(\x01R\x03min\x12\x10\n" +
 	"\x03max\x18\x02 \x01(\x01R\x03max\x12&\n" +
 	"\x05scale\x18\x03 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x04 \x01(\x04R\x05steps\"\x80\x01\n" +
+	"\x05steps\x18\x04 \x01(\x04R\x05steps\x12\"\n" +
+	"\tquantiles\x18\x05 \x03(\x01B\x04\x80\xd3\x18\tR\tquantiles\x12%\n" +
+	"\vmultiple_of\x18\x06 \x01(\x01B\x04\x80\xd3\x18\tR\n" +
+	"multipleOf\"\x80\x01\n" +
 	"\bIntRange\x12\x10\n" +
 	"\x03min\x18\x01 \x01(\x03R\x03min\x12\x10\n" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
@@ -7022,7 +7144,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aGangEnd\x12\x18\n" +
 	"\x14GANG_END_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fGANG_END_ALL\x10\x01\x12\x11\n" +
-	"\rGANG_END_MAIN\x10\x02*\xa1\x01\n" +
+	"\rGANG_END_MAIN\x10\x02*\xb2\x01\n" +
 	"\aSampler\x12\x17\n" +
 	"\x13SAMPLER_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSAMPLER_GRID\x10\x01\x12\x0f\n" +
@@ -7031,7 +7153,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rSAMPLER_SOBOL\x10\x04\x12\x0f\n" +
 	"\vSAMPLER_LHS\x10\x05\x12\x10\n" +
 	"\fSAMPLER_LIST\x10\x06\x12\x10\n" +
-	"\fSAMPLER_FILE\x10\a*?\n" +
+	"\fSAMPLER_FILE\x10\a\x12\x0f\n" +
+	"\vSAMPLER_TPE\x10\b*?\n" +
 	"\x05Scale\x12\x15\n" +
 	"\x11SCALE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCALE_LINEAR\x10\x01\x12\r\n" +
@@ -7085,7 +7208,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -7117,168 +7240,170 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Label)(nil),            // 27: volley.v1.Label
 	(*Space)(nil),            // 28: volley.v1.Space
 	(*Sweep)(nil),            // 29: volley.v1.Sweep
-	(*Table)(nil),            // 30: volley.v1.Table
-	(*Value)(nil),            // 31: volley.v1.Value
-	(*Param)(nil),            // 32: volley.v1.Param
-	(*Choices)(nil),          // 33: volley.v1.Choices
-	(*FloatRange)(nil),       // 34: volley.v1.FloatRange
-	(*IntRange)(nil),         // 35: volley.v1.IntRange
-	(*Map)(nil),              // 36: volley.v1.Map
-	(*DataSet)(nil),          // 37: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 38: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 39: volley.v1.EarlierRows
-	(*Shard)(nil),            // 40: volley.v1.Shard
-	(*Resources)(nil),        // 41: volley.v1.Resources
-	(*GpuRequest)(nil),       // 42: volley.v1.GpuRequest
-	(*Retry)(nil),            // 43: volley.v1.Retry
-	(*Deadline)(nil),         // 44: volley.v1.Deadline
-	(*MaxFailures)(nil),      // 45: volley.v1.MaxFailures
-	(*RetryRule)(nil),        // 46: volley.v1.RetryRule
-	(*Dependency)(nil),       // 47: volley.v1.Dependency
-	(*Deferred)(nil),         // 48: volley.v1.Deferred
-	(*DeferredRecords)(nil),  // 49: volley.v1.DeferredRecords
-	(*LateValues)(nil),       // 50: volley.v1.LateValues
-	(*Metric)(nil),           // 51: volley.v1.Metric
-	(*Input)(nil),            // 52: volley.v1.Input
-	(*ProjectLayout)(nil),    // 53: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 54: volley.v1.Counts
-	(*Job)(nil),              // 55: volley.v1.Job
-	(*RecordCounts)(nil),     // 56: volley.v1.RecordCounts
-	(*Money)(nil),            // 57: volley.v1.Money
-	(*Interruptions)(nil),    // 58: volley.v1.Interruptions
-	(*Best)(nil),             // 59: volley.v1.Best
-	(*Attempt)(nil),          // 60: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 61: volley.v1.GpuUsage
-	(*Child)(nil),            // 62: volley.v1.Child
-	(*Saved)(nil),            // 63: volley.v1.Saved
-	(*Saving)(nil),           // 64: volley.v1.Saving
-	(*ResultTable)(nil),      // 65: volley.v1.ResultTable
-	(*Companion)(nil),        // 66: volley.v1.Companion
-	(*JobInputs)(nil),        // 67: volley.v1.JobInputs
-	(*Outputs)(nil),          // 68: volley.v1.Outputs
-	(*LimitUse)(nil),         // 69: volley.v1.LimitUse
-	(*Container)(nil),        // 70: volley.v1.Container
-	(*Tag)(nil),              // 71: volley.v1.Tag
-	(*Provenance)(nil),       // 72: volley.v1.Provenance
-	(*StopRule)(nil),         // 73: volley.v1.StopRule
-	(*Firing)(nil),           // 74: volley.v1.Firing
-	(*Notify)(nil),           // 75: volley.v1.Notify
-	(*NamedJob)(nil),         // 76: volley.v1.NamedJob
-	(*BusinessCalendar)(nil), // 77: volley.v1.BusinessCalendar
-	(*Submitter)(nil),        // 78: volley.v1.Submitter
-	(*Grow)(nil),             // 79: volley.v1.Grow
-	(Score)(0),               // 80: volley.v1.Score
-	(*ImageWait)(nil),        // 81: volley.v1.ImageWait
-	(*Wait)(nil),             // 82: volley.v1.Wait
-	(*OutputFile)(nil),       // 83: volley.v1.OutputFile
-	(*ScoreGroup)(nil),       // 84: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),        // 85: volley.v1.EarlyStop
+	(*WandbAgent)(nil),       // 30: volley.v1.WandbAgent
+	(*Table)(nil),            // 31: volley.v1.Table
+	(*Value)(nil),            // 32: volley.v1.Value
+	(*Param)(nil),            // 33: volley.v1.Param
+	(*Choices)(nil),          // 34: volley.v1.Choices
+	(*FloatRange)(nil),       // 35: volley.v1.FloatRange
+	(*IntRange)(nil),         // 36: volley.v1.IntRange
+	(*Map)(nil),              // 37: volley.v1.Map
+	(*DataSet)(nil),          // 38: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 39: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 40: volley.v1.EarlierRows
+	(*Shard)(nil),            // 41: volley.v1.Shard
+	(*Resources)(nil),        // 42: volley.v1.Resources
+	(*GpuRequest)(nil),       // 43: volley.v1.GpuRequest
+	(*Retry)(nil),            // 44: volley.v1.Retry
+	(*Deadline)(nil),         // 45: volley.v1.Deadline
+	(*MaxFailures)(nil),      // 46: volley.v1.MaxFailures
+	(*RetryRule)(nil),        // 47: volley.v1.RetryRule
+	(*Dependency)(nil),       // 48: volley.v1.Dependency
+	(*Deferred)(nil),         // 49: volley.v1.Deferred
+	(*DeferredRecords)(nil),  // 50: volley.v1.DeferredRecords
+	(*LateValues)(nil),       // 51: volley.v1.LateValues
+	(*Metric)(nil),           // 52: volley.v1.Metric
+	(*Input)(nil),            // 53: volley.v1.Input
+	(*ProjectLayout)(nil),    // 54: volley.v1.ProjectLayout
+	(*Counts)(nil),           // 55: volley.v1.Counts
+	(*Job)(nil),              // 56: volley.v1.Job
+	(*RecordCounts)(nil),     // 57: volley.v1.RecordCounts
+	(*Money)(nil),            // 58: volley.v1.Money
+	(*Interruptions)(nil),    // 59: volley.v1.Interruptions
+	(*Best)(nil),             // 60: volley.v1.Best
+	(*Attempt)(nil),          // 61: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 62: volley.v1.GpuUsage
+	(*Child)(nil),            // 63: volley.v1.Child
+	(*Saved)(nil),            // 64: volley.v1.Saved
+	(*Saving)(nil),           // 65: volley.v1.Saving
+	(*ResultTable)(nil),      // 66: volley.v1.ResultTable
+	(*Companion)(nil),        // 67: volley.v1.Companion
+	(*JobInputs)(nil),        // 68: volley.v1.JobInputs
+	(*Outputs)(nil),          // 69: volley.v1.Outputs
+	(*LimitUse)(nil),         // 70: volley.v1.LimitUse
+	(*Container)(nil),        // 71: volley.v1.Container
+	(*Tag)(nil),              // 72: volley.v1.Tag
+	(*Provenance)(nil),       // 73: volley.v1.Provenance
+	(*StopRule)(nil),         // 74: volley.v1.StopRule
+	(*Firing)(nil),           // 75: volley.v1.Firing
+	(*Notify)(nil),           // 76: volley.v1.Notify
+	(*NamedJob)(nil),         // 77: volley.v1.NamedJob
+	(*BusinessCalendar)(nil), // 78: volley.v1.BusinessCalendar
+	(*Submitter)(nil),        // 79: volley.v1.Submitter
+	(*Grow)(nil),             // 80: volley.v1.Grow
+	(Score)(0),               // 81: volley.v1.Score
+	(*ImageWait)(nil),        // 82: volley.v1.ImageWait
+	(*Wait)(nil),             // 83: volley.v1.Wait
+	(*OutputFile)(nil),       // 84: volley.v1.OutputFile
+	(*ScoreGroup)(nil),       // 85: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),        // 86: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	26, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	28, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	41, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	43, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	45, // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	47, // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	48, // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	51, // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	65, // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	66, // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	53, // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	52, // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	67, // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	68, // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	27, // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	22, // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	23, // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	24, // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	44, // 18: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	69, // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	20, // 20: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18, // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19, // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	70, // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	15, // 24: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	71, // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16, // 26: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	72, // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	73, // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	12, // 29: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14, // 30: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	74, // 31: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	75, // 32: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	76, // 33: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13, // 34: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	77, // 35: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	78, // 36: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11, // 37: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27, // 38: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27, // 39: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17, // 40: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21, // 41: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27, // 42: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 43: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 44: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25, // 45: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29, // 46: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26, // 47: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	41, // 48: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29, // 49: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	36, // 50: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 51: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	32, // 52: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	30, // 53: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	31, // 54: volley.v1.Table.cells:type_name -> volley.v1.Value
-	33, // 55: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	34, // 56: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	35, // 57: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	31, // 58: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 59: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 60: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 61: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	40, // 62: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	37, // 63: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 64: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	79, // 65: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	38, // 66: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	38, // 67: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	39, // 68: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	42, // 69: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	46, // 70: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 71: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 72: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	49, // 73: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,  // 74: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	50, // 75: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27, // 76: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,  // 77: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	80, // 78: volley.v1.Metric.score:type_name -> volley.v1.Score
-	0,  // 79: volley.v1.Job.state:type_name -> volley.v1.JobState
-	54, // 80: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27, // 81: volley.v1.Job.labels:type_name -> volley.v1.Label
-	59, // 82: volley.v1.Job.best:type_name -> volley.v1.Best
-	51, // 83: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	58, // 84: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	57, // 85: volley.v1.Job.cost:type_name -> volley.v1.Money
-	56, // 86: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	81, // 87: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	71, // 88: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	82, // 89: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	61, // 90: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 91: volley.v1.Child.state:type_name -> volley.v1.JobState
-	60, // 92: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	83, // 93: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	84, // 94: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	64, // 95: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	63, // 96: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	85, // 97: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10, // 98: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	99, // [99:99] is the sub-list for method output_type
-	99, // [99:99] is the sub-list for method input_type
-	99, // [99:99] is the sub-list for extension type_name
-	99, // [99:99] is the sub-list for extension extendee
-	0,  // [0:99] is the sub-list for field type_name
+	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	28,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	42,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	44,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	46,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	48,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	49,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	52,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	66,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	67,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	54,  // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	53,  // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	68,  // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	69,  // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	27,  // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	22,  // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	23,  // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	24,  // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	45,  // 18: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	70,  // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	20,  // 20: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18,  // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19,  // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	71,  // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	15,  // 24: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	72,  // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 26: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	73,  // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	74,  // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	12,  // 29: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 30: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	75,  // 31: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	76,  // 32: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	77,  // 33: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 34: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	78,  // 35: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	79,  // 36: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 37: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27,  // 38: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27,  // 39: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 40: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 41: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27,  // 42: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 43: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 44: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 45: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29,  // 46: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26,  // 47: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	42,  // 48: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29,  // 49: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	37,  // 50: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 51: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	33,  // 52: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	31,  // 53: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	30,  // 54: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 55: volley.v1.Table.cells:type_name -> volley.v1.Value
+	34,  // 56: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	35,  // 57: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	36,  // 58: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	32,  // 59: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 60: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 61: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 62: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	41,  // 63: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	38,  // 64: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 65: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	80,  // 66: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	39,  // 67: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	39,  // 68: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	40,  // 69: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	43,  // 70: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	47,  // 71: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 72: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 73: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	50,  // 74: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	5,   // 75: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	51,  // 76: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 77: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 78: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	81,  // 79: volley.v1.Metric.score:type_name -> volley.v1.Score
+	0,   // 80: volley.v1.Job.state:type_name -> volley.v1.JobState
+	55,  // 81: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 82: volley.v1.Job.labels:type_name -> volley.v1.Label
+	60,  // 83: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 84: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	59,  // 85: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	58,  // 86: volley.v1.Job.cost:type_name -> volley.v1.Money
+	57,  // 87: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	82,  // 88: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	72,  // 89: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	83,  // 90: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	62,  // 91: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 92: volley.v1.Child.state:type_name -> volley.v1.JobState
+	61,  // 93: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	84,  // 94: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	85,  // 95: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	65,  // 96: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	64,  // 97: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	86,  // 98: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10,  // 99: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7305,35 +7430,35 @@ func file_volley_v1_job_proto_init() {
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[20].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[21].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[21].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[22].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[29].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[30].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[50].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[51].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[52].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -111,6 +111,69 @@ func (x *AddRecords) GetNote() string {
 	return ""
 }
 
+// DrawPoints gives the next tasks of a sweep with SAMPLER_TPE their points. It is
+// refused unless `first` is the first task without one.
+type DrawPoints struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	First uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	// JSON objects.
+	Points        []string `protobuf:"bytes,3,rep,name=points,proto3" json:"points,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrawPoints) Reset() {
+	*x = DrawPoints{}
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrawPoints) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrawPoints) ProtoMessage() {}
+
+func (x *DrawPoints) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrawPoints.ProtoReflect.Descriptor instead.
+func (*DrawPoints) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_grow_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DrawPoints) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *DrawPoints) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *DrawPoints) GetPoints() []string {
+	if x != nil {
+		return x.Points
+	}
+	return nil
+}
+
 // SnapshotGrowth has the fields of state.Growth, except for its records.
 type SnapshotGrowth struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -124,7 +187,7 @@ type SnapshotGrowth struct {
 
 func (x *SnapshotGrowth) Reset() {
 	*x = SnapshotGrowth{}
-	mi := &file_volley_journal_v1_grow_proto_msgTypes[1]
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -136,7 +199,7 @@ func (x *SnapshotGrowth) String() string {
 func (*SnapshotGrowth) ProtoMessage() {}
 
 func (x *SnapshotGrowth) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_grow_proto_msgTypes[1]
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -149,7 +212,7 @@ func (x *SnapshotGrowth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGrowth.ProtoReflect.Descriptor instead.
 func (*SnapshotGrowth) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_grow_proto_rawDescGZIP(), []int{1}
+	return file_volley_journal_v1_grow_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SnapshotGrowth) GetRowsVersion() uint64 {
@@ -180,7 +243,8 @@ func (x *SnapshotGrowth) GetNote() string {
 	return ""
 }
 
-// SnapshotAddedRecords are the next added records of the last job before it.
+// SnapshotAddedRecords are the next added records, or drawn points, of the last
+// job before it.
 type SnapshotAddedRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []string               `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
@@ -190,7 +254,7 @@ type SnapshotAddedRecords struct {
 
 func (x *SnapshotAddedRecords) Reset() {
 	*x = SnapshotAddedRecords{}
-	mi := &file_volley_journal_v1_grow_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +266,7 @@ func (x *SnapshotAddedRecords) String() string {
 func (*SnapshotAddedRecords) ProtoMessage() {}
 
 func (x *SnapshotAddedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_grow_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_grow_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +279,7 @@ func (x *SnapshotAddedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAddedRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotAddedRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_grow_proto_rawDescGZIP(), []int{2}
+	return file_volley_journal_v1_grow_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SnapshotAddedRecords) GetRecords() []string {
@@ -237,7 +301,12 @@ const file_volley_journal_v1_grow_proto_rawDesc = "" +
 	"\x06reruns\x18\x03 \x01(\x04B\x04\x80\xd3\x18\bR\x06reruns\x12\x1e\n" +
 	"\arecords\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\arecords\x12'\n" +
 	"\fread_version\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\vreadVersion\x12\x18\n" +
-	"\x04note\x18\x06 \x01(\tB\x04\x80\xd3\x18\bR\x04note\"\x9a\x01\n" +
+	"\x04note\x18\x06 \x01(\tB\x04\x80\xd3\x18\bR\x04note\"^\n" +
+	"\n" +
+	"DrawPoints\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1a\n" +
+	"\x05first\x18\x02 \x01(\x04B\x04\x80\xd3\x18\tR\x05first\x12\x1c\n" +
+	"\x06points\x18\x03 \x03(\tB\x04\x80\xd3\x18\tR\x06points\"\x9a\x01\n" +
 	"\x0eSnapshotGrowth\x12'\n" +
 	"\frows_version\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\vrowsVersion\x12'\n" +
 	"\fread_version\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\vreadVersion\x12\x1c\n" +
@@ -258,11 +327,12 @@ func file_volley_journal_v1_grow_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_grow_proto_rawDescData
 }
 
-var file_volley_journal_v1_grow_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_volley_journal_v1_grow_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_volley_journal_v1_grow_proto_goTypes = []any{
 	(*AddRecords)(nil),           // 0: volley.journal.v1.AddRecords
-	(*SnapshotGrowth)(nil),       // 1: volley.journal.v1.SnapshotGrowth
-	(*SnapshotAddedRecords)(nil), // 2: volley.journal.v1.SnapshotAddedRecords
+	(*DrawPoints)(nil),           // 1: volley.journal.v1.DrawPoints
+	(*SnapshotGrowth)(nil),       // 2: volley.journal.v1.SnapshotGrowth
+	(*SnapshotAddedRecords)(nil), // 3: volley.journal.v1.SnapshotAddedRecords
 }
 var file_volley_journal_v1_grow_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -283,7 +353,7 @@ func file_volley_journal_v1_grow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_grow_proto_rawDesc), len(file_volley_journal_v1_grow_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

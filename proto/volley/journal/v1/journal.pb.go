@@ -148,6 +148,7 @@ type Entry struct {
 	//	*Entry_AwsRecordDelete
 	//	*Entry_DefinitionsPurge
 	//	*Entry_AddRecords
+	//	*Entry_DrawPoints
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -737,6 +738,15 @@ func (x *Entry) GetAddRecords() *AddRecords {
 	return nil
 }
 
+func (x *Entry) GetDrawPoints() *DrawPoints {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_DrawPoints); ok {
+			return x.DrawPoints
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -990,6 +1000,10 @@ type Entry_AddRecords struct {
 	AddRecords *AddRecords `protobuf:"bytes,150,opt,name=add_records,json=addRecords,proto3,oneof"`
 }
 
+type Entry_DrawPoints struct {
+	DrawPoints *DrawPoints `protobuf:"bytes,151,opt,name=draw_points,json=drawPoints,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -1109,6 +1123,8 @@ func (*Entry_AwsRecordDelete) isEntry_Op() {}
 func (*Entry_DefinitionsPurge) isEntry_Op() {}
 
 func (*Entry_AddRecords) isEntry_Op() {}
+
+func (*Entry_DrawPoints) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -1383,7 +1399,10 @@ type Submit struct {
 	Firing *ScheduleChange `protobuf:"bytes,210,opt,name=firing,proto3" json:"firing,omitempty"`
 	// Of a map with Map.grow: the records between those of Map.data and `size`,
 	// except those that `reuse` takes from the added records of earlier jobs.
-	AddedRecords  []*v1.AddedRecord `protobuf:"bytes,150,rep,name=added_records,json=addedRecords,proto3" json:"added_records,omitempty"`
+	AddedRecords []*v1.AddedRecord `protobuf:"bytes,150,rep,name=added_records,json=addedRecords,proto3" json:"added_records,omitempty"`
+	// Of a sweep with SAMPLER_TPE: the points of its first tasks, which earlier jobs
+	// have drawn.
+	DrawnPoints   []string `protobuf:"bytes,151,rep,name=drawn_points,json=drawnPoints,proto3" json:"drawn_points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1566,13 @@ func (x *Submit) GetFiring() *ScheduleChange {
 func (x *Submit) GetAddedRecords() []*v1.AddedRecord {
 	if x != nil {
 		return x.AddedRecords
+	}
+	return nil
+}
+
+func (x *Submit) GetDrawnPoints() []string {
+	if x != nil {
+		return x.DrawnPoints
 	}
 	return nil
 }
@@ -6666,7 +6692,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xfe\x1e\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc7\x1f\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6743,7 +6769,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDelete\x123\n" +
 	"\x11definitions_purge\x18K \x01(\rB\x04\x80\xd3\x18\aH\x00R\x10definitionsPurge\x12G\n" +
 	"\vadd_records\x18\x96\x01 \x01(\v2\x1d.volley.journal.v1.AddRecordsB\x04\x80\xd3\x18\bH\x00R\n" +
-	"addRecordsB\x04\n" +
+	"addRecords\x12G\n" +
+	"\vdraw_points\x18\x97\x01 \x01(\v2\x1d.volley.journal.v1.DrawPointsB\x04\x80\xd3\x18\tH\x00R\n" +
+	"drawPointsB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -6759,7 +6787,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vSkipNumbers\x12\x1f\n" +
 	"\bnext_job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\anextJob\x12#\n" +
 	"\n" +
-	"next_lease\x18\x02 \x01(\x04B\x04\x80\xd3\x18\tR\tnextLease\"\xc1\x06\n" +
+	"next_lease\x18\x02 \x01(\x04B\x04\x80\xd3\x18\tR\tnextLease\"\xeb\x06\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -6781,7 +6809,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
 	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\x12@\n" +
 	"\x06firing\x18\xd2\x01 \x01(\v2!.volley.journal.v1.ScheduleChangeB\x04\x80\xd3\x18\bR\x06firing\x12B\n" +
-	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordB\x04\x80\xd3\x18\bR\faddedRecords\"\x95\x01\n" +
+	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordB\x04\x80\xd3\x18\bR\faddedRecords\x12(\n" +
+	"\fdrawn_points\x18\x97\x01 \x03(\tB\x04\x80\xd3\x18\tR\vdrawnPoints\"\x95\x01\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12-\n" +
@@ -7327,31 +7356,32 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.AwsKey)(nil),             // 81: volley.v1.AwsKey
 	(*v1.AwsRecord)(nil),          // 82: volley.v1.AwsRecord
 	(*AddRecords)(nil),            // 83: volley.journal.v1.AddRecords
-	(*v1.JobSpec)(nil),            // 84: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 85: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 86: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 87: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 88: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 89: volley.v1.Hello
-	(*v1.Report)(nil),             // 90: volley.v1.Report
-	(*v1.Machine)(nil),            // 91: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 92: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 93: volley.v1.Queue
-	(*v1.Limit)(nil),              // 94: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 95: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 96: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 97: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 98: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 99: volley.v1.Pause
-	(*Outbox)(nil),                // 100: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 101: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 102: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 103: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 104: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 105: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 106: volley.v1.PostponedTasks
-	(*SnapshotGrowth)(nil),        // 107: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 108: volley.journal.v1.SnapshotTaskMetrics
+	(*DrawPoints)(nil),            // 84: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 85: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 86: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 87: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 88: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 89: volley.v1.DependencyType
+	(*v1.Hello)(nil),              // 90: volley.v1.Hello
+	(*v1.Report)(nil),             // 91: volley.v1.Report
+	(*v1.Machine)(nil),            // 92: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 93: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 94: volley.v1.Queue
+	(*v1.Limit)(nil),              // 95: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 96: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 97: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 98: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 99: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 100: volley.v1.Pause
+	(*Outbox)(nil),                // 101: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 102: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 103: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 104: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 105: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 106: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 107: volley.v1.PostponedTasks
+	(*SnapshotGrowth)(nil),        // 108: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 109: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -7412,83 +7442,84 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	82,  // 55: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
 	82,  // 56: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
 	83,  // 57: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	84,  // 58: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	7,   // 59: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	8,   // 60: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	85,  // 61: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	86,  // 62: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	78,  // 63: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	87,  // 64: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	88,  // 65: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	85,  // 66: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	89,  // 67: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	90,  // 68: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	91,  // 69: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	92,  // 70: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	25,  // 71: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	93,  // 72: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	94,  // 73: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	35,  // 74: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	33,  // 75: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	95,  // 76: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 77: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	96,  // 78: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	36,  // 79: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	97,  // 80: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	98,  // 81: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	99,  // 82: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	44,  // 83: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	45,  // 84: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	51,  // 85: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	56,  // 86: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	58,  // 87: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	60,  // 88: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	48,  // 89: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	49,  // 90: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	46,  // 91: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	100, // 92: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	101, // 93: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	66,  // 94: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	67,  // 95: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	68,  // 96: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	69,  // 97: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	43,  // 98: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	102, // 99: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	72,  // 100: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	73,  // 101: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	103, // 102: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	77,  // 103: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	79,  // 104: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	80,  // 105: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	81,  // 106: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	82,  // 107: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	104, // 108: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	89,  // 109: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	50,  // 110: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	47,  // 111: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	105, // 112: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	93,  // 113: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	94,  // 114: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	35,  // 115: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	33,  // 116: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	84,  // 117: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	7,   // 118: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	54,  // 119: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	85,  // 120: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	55,  // 121: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	53,  // 122: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	52,  // 123: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	106, // 124: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	107, // 125: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	57,  // 126: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	108, // 127: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	59,  // 128: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	59,  // 129: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	130, // [130:130] is the sub-list for method output_type
-	130, // [130:130] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	84,  // 58: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	85,  // 59: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	7,   // 60: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	8,   // 61: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	86,  // 62: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	87,  // 63: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	78,  // 64: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	88,  // 65: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	89,  // 66: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	86,  // 67: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	90,  // 68: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	91,  // 69: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	92,  // 70: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	93,  // 71: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	25,  // 72: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	94,  // 73: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	95,  // 74: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	35,  // 75: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	33,  // 76: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	96,  // 77: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 78: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	97,  // 79: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	36,  // 80: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	98,  // 81: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	99,  // 82: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	100, // 83: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	44,  // 84: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	45,  // 85: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	51,  // 86: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	56,  // 87: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	58,  // 88: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	60,  // 89: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	48,  // 90: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	49,  // 91: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	46,  // 92: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	101, // 93: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	102, // 94: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	66,  // 95: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	67,  // 96: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	68,  // 97: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	69,  // 98: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	43,  // 99: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	103, // 100: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	72,  // 101: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	73,  // 102: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	104, // 103: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	77,  // 104: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	79,  // 105: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	80,  // 106: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	81,  // 107: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	82,  // 108: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	105, // 109: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	90,  // 110: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	50,  // 111: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	47,  // 112: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	106, // 113: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	94,  // 114: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	95,  // 115: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	35,  // 116: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	33,  // 117: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	85,  // 118: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	7,   // 119: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	54,  // 120: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	86,  // 121: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	55,  // 122: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	53,  // 123: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52,  // 124: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	107, // 125: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	108, // 126: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	57,  // 127: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	109, // 128: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	59,  // 129: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	59,  // 130: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	131, // [131:131] is the sub-list for method output_type
+	131, // [131:131] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7565,6 +7596,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_AwsRecordDelete)(nil),
 		(*Entry_DefinitionsPurge)(nil),
 		(*Entry_AddRecords)(nil),
+		(*Entry_DrawPoints)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[7].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
