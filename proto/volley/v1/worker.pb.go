@@ -3695,7 +3695,10 @@ type LogRequest struct {
 	Query *LogQuery `protobuf:"bytes,16,opt,name=query,proto3" json:"query,omitempty"`
 	// Ask what takes the node's space. The data is a PlaceSpace. `job` is set to any
 	// number. `stream` is not set, so older workers refuse the request.
-	Space         bool `protobuf:"varint,340,opt,name=space,proto3" json:"space,omitempty"`
+	Space bool `protobuf:"varint,340,opt,name=space,proto3" json:"space,omitempty"`
+	// Ask for what the attempt has left. The data is a RereadResponse. `stream` is
+	// not set, so older workers refuse the request.
+	Reread        *RereadRequest `protobuf:"bytes,17,opt,name=reread,proto3" json:"reread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3847,6 +3850,13 @@ func (x *LogRequest) GetSpace() bool {
 		return x.Space
 	}
 	return false
+}
+
+func (x *LogRequest) GetReread() *RereadRequest {
+	if x != nil {
+		return x.Reread
+	}
+	return nil
 }
 
 // TaskOutput is a part of the output of one of several attempts.
@@ -4003,7 +4013,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/reread.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4320,7 +4330,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
 	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
-	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\x83\x04\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xb5\x04\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4344,7 +4354,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\vshared_path\x18\x0f \x01(\tR\n" +
 	"sharedPath\x12)\n" +
 	"\x05query\x18\x10 \x01(\v2\x13.volley.v1.LogQueryR\x05query\x12\x15\n" +
-	"\x05space\x18\xd4\x02 \x01(\bR\x05space\"\x92\x01\n" +
+	"\x05space\x18\xd4\x02 \x01(\bR\x05space\x120\n" +
+	"\x06reread\x18\x11 \x01(\v2\x18.volley.v1.RereadRequestR\x06reread\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
@@ -4454,6 +4465,7 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*AddedRecord)(nil),      // 55: volley.v1.AddedRecord
 	(LogStream)(0),           // 56: volley.v1.LogStream
 	(*LogQuery)(nil),         // 57: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 58: volley.v1.RereadRequest
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4514,18 +4526,19 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	56, // 55: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
 	56, // 56: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
 	57, // 57: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	56, // 58: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 59: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	27, // 60: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	25, // 61: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	19, // 62: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	29, // 63: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	26, // 64: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	62, // [62:65] is the sub-list for method output_type
-	59, // [59:62] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	58, // 58: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	56, // 59: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 60: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	27, // 61: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	25, // 62: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	19, // 63: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	29, // 64: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	26, // 65: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	63, // [63:66] is the sub-list for method output_type
+	60, // [60:63] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4540,6 +4553,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
+	file_volley_v1_reread_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_worker_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[17].OneofWrappers = []any{}

@@ -1656,7 +1656,9 @@ type Reuse struct {
 	FromFirst uint64                 `protobuf:"varint,4,opt,name=from_first,json=fromFirst,proto3" json:"from_first,omitempty"`
 	// The values of the new job's metric, one for each of `count`; NaN: none.
 	// Empty: the same as in the earlier job.
-	Metric        []float64 `protobuf:"fixed64,5,rep,packed,name=metric,proto3" json:"metric,omitempty"`
+	Metric []float64 `protobuf:"fixed64,5,rep,packed,name=metric,proto3" json:"metric,omitempty"`
+	// Only with a `count` of 1.
+	Reread        *RereadResult `protobuf:"bytes,20,opt,name=reread,proto3" json:"reread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1722,6 +1724,13 @@ func (x *Reuse) GetFromFirst() uint64 {
 func (x *Reuse) GetMetric() []float64 {
 	if x != nil {
 		return x.Metric
+	}
+	return nil
+}
+
+func (x *Reuse) GetReread() *RereadResult {
+	if x != nil {
+		return x.Reread
 	}
 	return nil
 }
@@ -6817,14 +6826,15 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12%\n" +
 	"\vany_outcome\x18n \x01(\bB\x04\x80\xd3\x18\bR\n" +
 	"anyOutcomeB\b\n" +
-	"\x06_index\"\x8b\x01\n" +
+	"\x06_index\"\xca\x01\n" +
 	"\x05Reuse\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x19\n" +
 	"\bfrom_job\x18\x03 \x01(\x04R\afromJob\x12\x1d\n" +
 	"\n" +
 	"from_first\x18\x04 \x01(\x04R\tfromFirst\x12\x1c\n" +
-	"\x06metric\x18\x05 \x03(\x01B\x04\x80\xd3\x18\aR\x06metric\"\xb8\x01\n" +
+	"\x06metric\x18\x05 \x03(\x01B\x04\x80\xd3\x18\aR\x06metric\x12=\n" +
+	"\x06reread\x18\x14 \x01(\v2\x1f.volley.journal.v1.RereadResultB\x04\x80\xd3\x18\tR\x06reread\"\xb8\x01\n" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12\x16\n" +
@@ -7362,26 +7372,27 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.RecordReport)(nil),       // 87: volley.v1.RecordReport
 	(*v1.AddedRecord)(nil),        // 88: volley.v1.AddedRecord
 	(v1.DependencyType)(0),        // 89: volley.v1.DependencyType
-	(*v1.Hello)(nil),              // 90: volley.v1.Hello
-	(*v1.Report)(nil),             // 91: volley.v1.Report
-	(*v1.Machine)(nil),            // 92: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 93: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 94: volley.v1.Queue
-	(*v1.Limit)(nil),              // 95: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 96: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 97: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 98: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 99: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 100: volley.v1.Pause
-	(*Outbox)(nil),                // 101: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 102: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 103: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 104: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 105: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 106: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 107: volley.v1.PostponedTasks
-	(*SnapshotGrowth)(nil),        // 108: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 109: volley.journal.v1.SnapshotTaskMetrics
+	(*RereadResult)(nil),          // 90: volley.journal.v1.RereadResult
+	(*v1.Hello)(nil),              // 91: volley.v1.Hello
+	(*v1.Report)(nil),             // 92: volley.v1.Report
+	(*v1.Machine)(nil),            // 93: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 94: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 95: volley.v1.Queue
+	(*v1.Limit)(nil),              // 96: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 97: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 98: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 99: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 100: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 101: volley.v1.Pause
+	(*Outbox)(nil),                // 102: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 103: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 104: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 105: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 106: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 107: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 108: volley.v1.PostponedTasks
+	(*SnapshotGrowth)(nil),        // 109: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 110: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -7451,75 +7462,76 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	78,  // 64: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
 	88,  // 65: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
 	89,  // 66: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	86,  // 67: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	90,  // 68: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	91,  // 69: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	92,  // 70: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	93,  // 71: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	25,  // 72: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	94,  // 73: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	95,  // 74: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	35,  // 75: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	33,  // 76: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	96,  // 77: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 78: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	97,  // 79: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	36,  // 80: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	98,  // 81: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	99,  // 82: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	100, // 83: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	44,  // 84: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	45,  // 85: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	51,  // 86: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	56,  // 87: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	58,  // 88: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	60,  // 89: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	48,  // 90: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	49,  // 91: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	46,  // 92: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	101, // 93: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	102, // 94: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	66,  // 95: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	67,  // 96: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	68,  // 97: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	69,  // 98: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	43,  // 99: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	103, // 100: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	72,  // 101: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	73,  // 102: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	104, // 103: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	77,  // 104: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	79,  // 105: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	80,  // 106: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	81,  // 107: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	82,  // 108: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	105, // 109: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	90,  // 110: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	50,  // 111: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	47,  // 112: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	106, // 113: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	94,  // 114: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	95,  // 115: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	35,  // 116: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	33,  // 117: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	85,  // 118: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	7,   // 119: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	54,  // 120: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	86,  // 121: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	55,  // 122: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	53,  // 123: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	52,  // 124: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	107, // 125: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	108, // 126: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	57,  // 127: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	109, // 128: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	59,  // 129: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	59,  // 130: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	131, // [131:131] is the sub-list for method output_type
-	131, // [131:131] is the sub-list for method input_type
-	131, // [131:131] is the sub-list for extension type_name
-	131, // [131:131] is the sub-list for extension extendee
-	0,   // [0:131] is the sub-list for field type_name
+	90,  // 67: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	86,  // 68: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	91,  // 69: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	92,  // 70: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	93,  // 71: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	94,  // 72: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	25,  // 73: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	95,  // 74: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	96,  // 75: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	35,  // 76: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	33,  // 77: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	97,  // 78: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 79: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	98,  // 80: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	36,  // 81: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	99,  // 82: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	100, // 83: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	101, // 84: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	44,  // 85: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	45,  // 86: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	51,  // 87: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	56,  // 88: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	58,  // 89: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	60,  // 90: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	48,  // 91: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	49,  // 92: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	46,  // 93: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	102, // 94: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	103, // 95: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	66,  // 96: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	67,  // 97: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	68,  // 98: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	69,  // 99: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	43,  // 100: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	104, // 101: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	72,  // 102: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	73,  // 103: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	105, // 104: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	77,  // 105: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	79,  // 106: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	80,  // 107: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	81,  // 108: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	82,  // 109: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	106, // 110: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	91,  // 111: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	50,  // 112: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	47,  // 113: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	107, // 114: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	95,  // 115: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	96,  // 116: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	35,  // 117: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	33,  // 118: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	85,  // 119: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	7,   // 120: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	54,  // 121: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	86,  // 122: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	55,  // 123: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	53,  // 124: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52,  // 125: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	108, // 126: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	109, // 127: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	57,  // 128: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	110, // 129: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	59,  // 130: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	59,  // 131: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	132, // [132:132] is the sub-list for method output_type
+	132, // [132:132] is the sub-list for method input_type
+	132, // [132:132] is the sub-list for extension type_name
+	132, // [132:132] is the sub-list for extension extendee
+	0,   // [0:132] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }

@@ -222,6 +222,71 @@ func (x *SnapshotHistoryPart) GetLength() uint64 {
 	return 0
 }
 
+// RereadResult replaces parts of a reused result: its task's log or files were
+// read again, for another metric or for more outputs.
+type RereadResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list of outputs and the reported values.
+	Output []byte `protobuf:"bytes,1,opt,name=output,proto3" json:"output,omitempty"`
+	// An encoded MetricHistory, of all attempts. Unset: it stays as it is.
+	History []byte `protobuf:"bytes,2,opt,name=history,proto3,oneof" json:"history,omitempty"`
+	// All warnings about the result.
+	Remark        string `protobuf:"bytes,3,opt,name=remark,proto3" json:"remark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RereadResult) Reset() {
+	*x = RereadResult{}
+	mi := &file_volley_journal_v1_metric_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RereadResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RereadResult) ProtoMessage() {}
+
+func (x *RereadResult) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_metric_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RereadResult.ProtoReflect.Descriptor instead.
+func (*RereadResult) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_metric_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RereadResult) GetOutput() []byte {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+func (x *RereadResult) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *RereadResult) GetRemark() string {
+	if x != nil {
+		return x.Remark
+	}
+	return ""
+}
+
 var File_volley_journal_v1_metric_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_metric_proto_rawDesc = "" +
@@ -242,7 +307,13 @@ const file_volley_journal_v1_metric_proto_rawDesc = "" +
 	"\x04held\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x04held\x12\x1c\n" +
 	"\x06digest\x18\x03 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12\x1c\n" +
 	"\x06offset\x18\x04 \x01(\x04B\x04\x80\xd3\x18\bR\x06offset\x12\x1c\n" +
-	"\x06length\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\x06lengthBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"\x06length\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\x06length\"{\n" +
+	"\fRereadResult\x12\x1c\n" +
+	"\x06output\x18\x01 \x01(\fB\x04\x80\xd3\x18\tR\x06output\x12#\n" +
+	"\ahistory\x18\x02 \x01(\fB\x04\x80\xd3\x18\tH\x00R\ahistory\x88\x01\x01\x12\x1c\n" +
+	"\x06remark\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06remarkB\n" +
+	"\n" +
+	"\b_historyBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_metric_proto_rawDescOnce sync.Once
@@ -256,17 +327,18 @@ func file_volley_journal_v1_metric_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_metric_proto_rawDescData
 }
 
-var file_volley_journal_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_volley_journal_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_volley_journal_v1_metric_proto_goTypes = []any{
 	(*StopEarly)(nil),           // 0: volley.journal.v1.StopEarly
 	(*SnapshotTaskMetrics)(nil), // 1: volley.journal.v1.SnapshotTaskMetrics
 	(*SnapshotHistoryPart)(nil), // 2: volley.journal.v1.SnapshotHistoryPart
-	(*v1.EarlyStop)(nil),        // 3: volley.v1.EarlyStop
+	(*RereadResult)(nil),        // 3: volley.journal.v1.RereadResult
+	(*v1.EarlyStop)(nil),        // 4: volley.v1.EarlyStop
 }
 var file_volley_journal_v1_metric_proto_depIdxs = []int32{
-	3, // 0: volley.journal.v1.StopEarly.comparison:type_name -> volley.v1.EarlyStop
+	4, // 0: volley.journal.v1.StopEarly.comparison:type_name -> volley.v1.EarlyStop
 	2, // 1: volley.journal.v1.SnapshotTaskMetrics.parts:type_name -> volley.journal.v1.SnapshotHistoryPart
-	3, // 2: volley.journal.v1.SnapshotTaskMetrics.stop:type_name -> volley.v1.EarlyStop
+	4, // 2: volley.journal.v1.SnapshotTaskMetrics.stop:type_name -> volley.v1.EarlyStop
 	3, // [3:3] is the sub-list for method output_type
 	3, // [3:3] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
@@ -279,13 +351,14 @@ func file_volley_journal_v1_metric_proto_init() {
 	if File_volley_journal_v1_metric_proto != nil {
 		return
 	}
+	file_volley_journal_v1_metric_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_metric_proto_rawDesc), len(file_volley_journal_v1_metric_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
