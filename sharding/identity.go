@@ -48,7 +48,9 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	b = appendField(b, spec.GetWorkdir())
 
 	b = appendEnv(append(b, 'e'), IdentityEnv(spec))
-	inputs := slices.DeleteFunc(slices.Clone(spec.GetInputs()), IsEmptyDir)
+	inputs := slices.DeleteFunc(slices.Clone(spec.GetInputs()), func(in *volleyv1.Input) bool {
+		return IsEmptyDir(in) || in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA
+	})
 	slices.SortStableFunc(inputs, func(a, b *volleyv1.Input) int { return cmp.Compare(a.GetPath(), b.GetPath()) })
 	b = append(b, 'i')
 	b = binary.AppendUvarint(b, uint64(len(inputs)))

@@ -744,7 +744,10 @@ type PlanJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	// As in SubmitJobRequest.
-	KeepDone      bool `protobuf:"varint,2,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	KeepDone bool `protobuf:"varint,2,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	// Asks only for `knows_reads` and `used_in_place`. The spec needs no more than
+	// its name and project; older coordinators refuse such a one.
+	ReadsOnly     bool `protobuf:"varint,610,opt,name=reads_only,json=readsOnly,proto3" json:"reads_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -789,6 +792,13 @@ func (x *PlanJobRequest) GetSpec() *JobSpec {
 func (x *PlanJobRequest) GetKeepDone() bool {
 	if x != nil {
 		return x.KeepDone
+	}
+	return false
+}
+
+func (x *PlanJobRequest) GetReadsOnly() bool {
+	if x != nil {
+		return x.ReadsOnly
 	}
 	return false
 }
@@ -838,7 +848,11 @@ type PlanJobResponse struct {
 	Deferred *DeferredPlan `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	// Of a flow, whose steps the numbers above count: how it would begin, without
 	// `job`. The reason of a step that is not kept says why not.
-	Flow          *GetFlowResponse `protobuf:"bytes,220,opt,name=flow,proto3" json:"flow,omitempty"`
+	Flow *GetFlowResponse `protobuf:"bytes,220,opt,name=flow,proto3" json:"flow,omitempty"`
+	// With reads_only: jobs may have Provenance.tracking and Input.role.
+	KnowsReads bool `protobuf:"varint,610,opt,name=knows_reads,json=knowsReads,proto3" json:"knows_reads,omitempty"`
+	// With reads_only: the paths for ReadTracking.states.
+	UsedInPlace   []string `protobuf:"bytes,611,rep,name=used_in_place,json=usedInPlace,proto3" json:"used_in_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +1009,20 @@ func (x *PlanJobResponse) GetDeferred() *DeferredPlan {
 func (x *PlanJobResponse) GetFlow() *GetFlowResponse {
 	if x != nil {
 		return x.Flow
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetKnowsReads() bool {
+	if x != nil {
+		return x.KnowsReads
+	}
+	return false
+}
+
+func (x *PlanJobResponse) GetUsedInPlace() []string {
+	if x != nil {
+		return x.UsedInPlace
 	}
 	return nil
 }
@@ -3527,7 +3555,9 @@ type ExplainJobResponse struct {
 	// `tier` is MISCONFIGURED.
 	MachineWaits []*MachineWait `protobuf:"bytes,280,rep,name=machine_waits,json=machineWaits,proto3" json:"machine_waits,omitempty"`
 	// As in Job, for the job or the task. `reason` says it too.
-	Waits         []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	Waits []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	// What its tasks, and those whose results it reuses, have used. Not with `brief`.
+	Reads         *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3635,6 +3665,13 @@ func (x *ExplainJobResponse) GetMachineWaits() []*MachineWait {
 func (x *ExplainJobResponse) GetWaits() []*Wait {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetReads() *Reads {
+	if x != nil {
+		return x.Reads
 	}
 	return nil
 }
@@ -6252,7 +6289,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -6262,10 +6299,12 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11SubmitJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12 \n" +
-	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"U\n" +
+	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"u\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
-	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\xf8\x04\n" +
+	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\x12\x1e\n" +
+	"\n" +
+	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xbf\x05\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6289,7 +6328,10 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\aoutputs\x18\x0f \x03(\tR\aoutputs\x12)\n" +
 	"\x10knows_provenance\x18\x10 \x01(\bR\x0fknowsProvenance\x123\n" +
 	"\bdeferred\x18n \x01(\v2\x17.volley.v1.DeferredPlanR\bdeferred\x12/\n" +
-	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\"}\n" +
+	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\x12 \n" +
+	"\vknows_reads\x18\xe2\x04 \x01(\bR\n" +
+	"knowsReads\x12#\n" +
+	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -6492,7 +6534,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xf0\x03\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x99\x04\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -6505,7 +6547,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"blockCause\x12+\n" +
 	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\x12<\n" +
 	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\x12&\n" +
-	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"d\n" +
+	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12'\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +
@@ -6949,10 +6992,11 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*Turn)(nil),                     // 89: volley.v1.Turn
 	(BlockCause)(0),                  // 90: volley.v1.BlockCause
 	(*Wait)(nil),                     // 91: volley.v1.Wait
-	(*Resources)(nil),                // 92: volley.v1.Resources
-	(*ImageSupport)(nil),             // 93: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 94: volley.v1.Saving
-	(*MetricSeries)(nil),             // 95: volley.v1.MetricSeries
+	(*Reads)(nil),                    // 92: volley.v1.Reads
+	(*Resources)(nil),                // 93: volley.v1.Resources
+	(*ImageSupport)(nil),             // 94: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 95: volley.v1.Saving
+	(*MetricSeries)(nil),             // 96: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7005,84 +7049,85 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	50,  // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
 	49,  // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
 	91,  // 49: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	4,   // 50: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 51: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 52: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 53: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 54: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	92,  // 55: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	92,  // 56: volley.v1.Node.used:type_name -> volley.v1.Resources
-	88,  // 57: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 58: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 59: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 60: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	93,  // 61: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 62: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 63: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 64: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 65: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 66: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	92,  // 67: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	94,  // 68: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	95,  // 69: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 70: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 71: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 72: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	77,  // 73: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 74: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	79,  // 75: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	80,  // 76: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	86,  // 77: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 78: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 79: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 80: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 81: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 82: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	76,  // 83: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 84: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 85: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 86: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 87: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 88: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 89: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 90: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 91: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 92: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 93: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 94: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 95: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 96: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 97: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	70,  // 98: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	72,  // 99: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	74,  // 100: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 101: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 102: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 103: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 104: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	78,  // 105: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 106: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 107: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 108: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 109: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 110: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 111: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 112: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 113: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 114: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 115: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 116: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 117: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 118: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 119: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	71,  // 120: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	73,  // 121: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	75,  // 122: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	101, // [101:123] is the sub-list for method output_type
-	79,  // [79:101] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	92,  // 50: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	4,   // 51: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 52: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 53: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 54: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 55: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	93,  // 56: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	93,  // 57: volley.v1.Node.used:type_name -> volley.v1.Resources
+	88,  // 58: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 59: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 60: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 61: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	94,  // 62: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 63: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 64: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 65: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 66: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 67: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	93,  // 68: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	95,  // 69: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	96,  // 70: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 71: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 72: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 73: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	77,  // 74: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 75: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	79,  // 76: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	80,  // 77: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	86,  // 78: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 79: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 80: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 81: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 82: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 83: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	76,  // 84: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 85: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 86: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 87: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 88: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 89: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 90: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 91: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 92: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 93: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 94: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 95: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 96: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 97: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 98: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	70,  // 99: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	72,  // 100: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	74,  // 101: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 102: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 103: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 104: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 105: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	78,  // 106: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 107: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 108: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 109: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 110: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 111: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 112: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 113: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 114: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 115: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 116: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 117: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 118: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 119: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 120: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	71,  // 121: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	73,  // 122: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	75,  // 123: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	102, // [102:124] is the sub-list for method output_type
+	80,  // [80:102] is the sub-list for method input_type
+	80,  // [80:80] is the sub-list for extension type_name
+	80,  // [80:80] is the sub-list for extension extendee
+	0,   // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7095,6 +7140,7 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_queue_proto_init()
+	file_volley_v1_reads_proto_init()
 	file_volley_v1_share_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}

@@ -4883,7 +4883,8 @@ type Input struct {
 	ModifiedMs int64 `protobuf:"varint,10,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
 	// A name is not UTF-8. In `path`, `external` and `link`, each such byte and
 	// each backslash is written as a backslash, "x" and two hexadecimal digits.
-	Escaped       bool `protobuf:"varint,20,opt,name=escaped,proto3" json:"escaped,omitempty"`
+	Escaped       bool      `protobuf:"varint,20,opt,name=escaped,proto3" json:"escaped,omitempty"`
+	Role          InputRole `protobuf:"varint,610,opt,name=role,proto3,enum=volley.v1.InputRole" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4993,6 +4994,13 @@ func (x *Input) GetEscaped() bool {
 		return x.Escaped
 	}
 	return false
+}
+
+func (x *Input) GetRole() InputRole {
+	if x != nil {
+		return x.Role
+	}
+	return InputRole_INPUT_ROLE_UNSPECIFIED
 }
 
 // ProjectLayout says how the inputs of a job without `workdir` form a project.
@@ -6569,7 +6577,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6935,7 +6943,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
-	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xbe\x02\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xef\x02\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -6949,7 +6957,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vmodified_ms\x18\n" +
 	" \x01(\x03B\x04\x80\xd3\x18\aR\n" +
 	"modifiedMs\x12\x1e\n" +
-	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\"\x82\x01\n" +
+	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\x12/\n" +
+	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\"\x82\x01\n" +
 	"\rProjectLayout\x12!\n" +
 	"\tstart_dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bstartDir\x12#\n" +
 	"\n" +
@@ -7292,11 +7301,12 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Submitter)(nil),        // 79: volley.v1.Submitter
 	(*Grow)(nil),             // 80: volley.v1.Grow
 	(Score)(0),               // 81: volley.v1.Score
-	(*ImageWait)(nil),        // 82: volley.v1.ImageWait
-	(*Wait)(nil),             // 83: volley.v1.Wait
-	(*OutputFile)(nil),       // 84: volley.v1.OutputFile
-	(*ScoreGroup)(nil),       // 85: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),        // 86: volley.v1.EarlyStop
+	(InputRole)(0),           // 82: volley.v1.InputRole
+	(*ImageWait)(nil),        // 83: volley.v1.ImageWait
+	(*Wait)(nil),             // 84: volley.v1.Wait
+	(*OutputFile)(nil),       // 85: volley.v1.OutputFile
+	(*ScoreGroup)(nil),       // 86: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),        // 87: volley.v1.EarlyStop
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7379,31 +7389,32 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 77: volley.v1.LateValues.values:type_name -> volley.v1.Label
 	9,   // 78: volley.v1.Metric.goal:type_name -> volley.v1.Goal
 	81,  // 79: volley.v1.Metric.score:type_name -> volley.v1.Score
-	0,   // 80: volley.v1.Job.state:type_name -> volley.v1.JobState
-	55,  // 81: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27,  // 82: volley.v1.Job.labels:type_name -> volley.v1.Label
-	60,  // 83: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 84: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	59,  // 85: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	58,  // 86: volley.v1.Job.cost:type_name -> volley.v1.Money
-	57,  // 87: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	82,  // 88: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	72,  // 89: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	83,  // 90: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	62,  // 91: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 92: volley.v1.Child.state:type_name -> volley.v1.JobState
-	61,  // 93: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	84,  // 94: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	85,  // 95: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	65,  // 96: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	64,  // 97: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	86,  // 98: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10,  // 99: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	82,  // 80: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	0,   // 81: volley.v1.Job.state:type_name -> volley.v1.JobState
+	55,  // 82: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 83: volley.v1.Job.labels:type_name -> volley.v1.Label
+	60,  // 84: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 85: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	59,  // 86: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	58,  // 87: volley.v1.Job.cost:type_name -> volley.v1.Money
+	57,  // 88: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	83,  // 89: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	72,  // 90: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	84,  // 91: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	62,  // 92: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 93: volley.v1.Child.state:type_name -> volley.v1.JobState
+	61,  // 94: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	85,  // 95: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	86,  // 96: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	65,  // 97: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	64,  // 98: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	87,  // 99: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	10,  // 100: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7422,6 +7433,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_notify_proto_init()
 	file_volley_v1_output_proto_init()
 	file_volley_v1_provenance_proto_init()
+	file_volley_v1_reads_proto_init()
 	file_volley_v1_submitter_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()

@@ -63,7 +63,9 @@ type Provenance struct {
 	// local file, or name files that are not watched.
 	RecordsChangedAt int64 `protobuf:"varint,111,opt,name=records_changed_at,json=recordsChangedAt,proto3" json:"records_changed_at,omitempty"`
 	// VOLLEY_DAY in JobSpec.env is part of the identity of a point.
-	DayCounts     bool `protobuf:"varint,190,opt,name=day_counts,json=dayCounts,proto3" json:"day_counts,omitempty"`
+	DayCounts bool `protobuf:"varint,190,opt,name=day_counts,json=dayCounts,proto3" json:"day_counts,omitempty"`
+	// Unset: nobody records what tasks read.
+	Tracking      *ReadTracking `protobuf:"bytes,610,opt,name=tracking,proto3" json:"tracking,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +203,13 @@ func (x *Provenance) GetDayCounts() bool {
 		return x.DayCounts
 	}
 	return false
+}
+
+func (x *Provenance) GetTracking() *ReadTracking {
+	if x != nil {
+		return x.Tracking
+	}
+	return nil
 }
 
 // WatchedPath is the state of a file, of a folder with all in it, or of the
@@ -470,7 +479,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xd9\x04\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/reads.proto\"\x95\x05\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -491,7 +500,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x11records_are_final\x18n \x01(\bB\x04\x80\xd3\x18\bR\x0frecordsAreFinal\x122\n" +
 	"\x12records_changed_at\x18o \x01(\x03B\x04\x80\xd3\x18\bR\x10recordsChangedAt\x12$\n" +
 	"\n" +
-	"day_counts\x18\xbe\x01 \x01(\bB\x04\x80\xd3\x18\bR\tdayCounts\"\xf6\x02\n" +
+	"day_counts\x18\xbe\x01 \x01(\bB\x04\x80\xd3\x18\bR\tdayCounts\x12:\n" +
+	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\"\xf6\x02\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -533,19 +543,21 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 
 var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_volley_v1_provenance_proto_goTypes = []any{
-	(*Provenance)(nil),  // 0: volley.v1.Provenance
-	(*WatchedPath)(nil), // 1: volley.v1.WatchedPath
-	(*Upstream)(nil),    // 2: volley.v1.Upstream
-	(*NamedJob)(nil),    // 3: volley.v1.NamedJob
+	(*Provenance)(nil),   // 0: volley.v1.Provenance
+	(*WatchedPath)(nil),  // 1: volley.v1.WatchedPath
+	(*Upstream)(nil),     // 2: volley.v1.Upstream
+	(*NamedJob)(nil),     // 3: volley.v1.NamedJob
+	(*ReadTracking)(nil), // 4: volley.v1.ReadTracking
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
 	1, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
 	2, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provenance_proto_init() }
@@ -554,6 +566,7 @@ func file_volley_v1_provenance_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_reads_proto_init()
 	file_volley_v1_provenance_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1835,7 +1835,10 @@ type LeaseReport struct {
 	// `finished` and `preempted`.
 	Histories []*HistoryUpdate `protobuf:"bytes,130,rep,name=histories,proto3" json:"histories,omitempty"`
 	// The tasks with OUTCOME_POSTPONED, and those of `returned` that need a paused site.
-	Postponed     []*PostponedTasks `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
+	Postponed []*PostponedTasks `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
+	// With Provenance.tracking: what the job has used on this node, less what this
+	// lease has reported before. Unset beside results or checkpoints: not known.
+	Reads         *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2097,6 +2100,13 @@ func (x *LeaseReport) GetHistories() []*HistoryUpdate {
 func (x *LeaseReport) GetPostponed() []*PostponedTasks {
 	if x != nil {
 		return x.Postponed
+	}
+	return nil
+}
+
+func (x *LeaseReport) GetReads() *Reads {
+	if x != nil {
+		return x.Reads
 	}
 	return nil
 }
@@ -4013,7 +4023,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/reread.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4161,7 +4171,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xc7\b\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xf6\b\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4200,7 +4210,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
 	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\x12=\n" +
 	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\x12>\n" +
-	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\"\x98\x01\n" +
+	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
@@ -4456,16 +4467,17 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*Label)(nil),            // 46: volley.v1.Label
 	(*ImageSupport)(nil),     // 47: volley.v1.ImageSupport
 	(*PostponedTasks)(nil),   // 48: volley.v1.PostponedTasks
-	(*PermitResponse)(nil),   // 49: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 50: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 51: volley.v1.ImagePull
-	(*Pauses)(nil),           // 52: volley.v1.Pauses
-	(*EnvVar)(nil),           // 53: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 54: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 55: volley.v1.AddedRecord
-	(LogStream)(0),           // 56: volley.v1.LogStream
-	(*LogQuery)(nil),         // 57: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 58: volley.v1.RereadRequest
+	(*Reads)(nil),            // 49: volley.v1.Reads
+	(*PermitResponse)(nil),   // 50: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 51: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 52: volley.v1.ImagePull
+	(*Pauses)(nil),           // 53: volley.v1.Pauses
+	(*EnvVar)(nil),           // 54: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 55: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 56: volley.v1.AddedRecord
+	(LogStream)(0),           // 57: volley.v1.LogStream
+	(*LogQuery)(nil),         // 58: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 59: volley.v1.RereadRequest
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4499,46 +4511,47 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	18, // 28: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
 	43, // 29: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
 	48, // 30: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	32, // 31: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	33, // 32: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	34, // 33: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	36, // 34: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	37, // 35: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	31, // 36: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	23, // 37: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	21, // 38: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	49, // 39: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	20, // 40: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 41: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	50, // 42: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	51, // 43: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	52, // 44: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	22, // 45: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	24, // 46: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	28, // 47: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	53, // 48: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	30, // 49: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	54, // 50: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	53, // 51: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	35, // 52: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	18, // 53: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	55, // 54: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	56, // 55: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	56, // 56: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	57, // 57: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	58, // 58: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	56, // 59: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 60: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	27, // 61: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	25, // 62: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	19, // 63: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	29, // 64: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	26, // 65: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	63, // [63:66] is the sub-list for method output_type
-	60, // [60:63] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	49, // 31: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	32, // 32: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	33, // 33: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	34, // 34: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	36, // 35: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	37, // 36: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	31, // 37: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	23, // 38: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	21, // 39: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	50, // 40: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	20, // 41: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 42: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	51, // 43: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	52, // 44: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	53, // 45: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	22, // 46: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	24, // 47: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	28, // 48: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	54, // 49: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	30, // 50: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	55, // 51: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	54, // 52: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	35, // 53: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	18, // 54: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	56, // 55: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	57, // 56: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	57, // 57: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	58, // 58: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	59, // 59: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	57, // 60: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 61: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	27, // 62: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	25, // 63: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	19, // 64: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	29, // 65: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	26, // 66: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	64, // [64:67] is the sub-list for method output_type
+	61, // [61:64] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4553,6 +4566,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
+	file_volley_v1_reads_proto_init()
 	file_volley_v1_reread_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_worker_proto_msgTypes[10].OneofWrappers = []any{}
