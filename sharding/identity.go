@@ -72,6 +72,12 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 	}
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)
+		if spec.GetCheckpoint().GetMatchIndex() {
+			b = append(b, 'X')
+		}
+		for _, name := range spec.GetCheckpoint().GetMatchParams() {
+			b = appendField(append(b, 'M'), name)
+		}
 	}
 	if agent := spec.GetSpace().GetSweep().GetWandb(); agent != nil { // the program gets its parameters another way
 		b = binary.AppendUvarint(append(b, 'W'), uint64(len(agent.GetGroups())))

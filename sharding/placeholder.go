@@ -163,6 +163,9 @@ func Templates(spec *volleyv1.JobSpec) iter.Seq[*string] {
 		if spec == nil || !program(spec.GetCommand(), &spec.Run, spec.GetEnv()) {
 			return
 		}
+		if c := spec.GetCheckpoint(); c != nil && !program(c.GetResumeArgs(), &c.ResumeIf, nil) {
+			return
+		}
 		if o := spec.GetOutputs(); o != nil && !program(o.GetFiles(), &o.To, nil) {
 			return
 		}

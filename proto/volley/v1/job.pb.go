@@ -1939,7 +1939,8 @@ func (x *PlaceUse) GetFirst() bool {
 // checkpoints are kept.
 type Checkpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Below the task's working directory. Empty: "checkpoint".
+	// Below the task's working directory, or "." for all that the task creates or
+	// changes there. Empty: "checkpoint".
 	Dir string `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
 	// Milliseconds from one checkpoint to the next. 0: 60 s.
 	EveryMs int64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
@@ -1950,8 +1951,9 @@ type Checkpoint struct {
 	// Checkpoints whose number is a multiple of this are kept. 0: none.
 	KeepEvery uint64 `protobuf:"varint,5,opt,name=keep_every,json=keepEvery,proto3" json:"keep_every,omitempty"`
 	// Where tasks start from. A task ("17:3"): all start from its checkpoint. An
-	// array ("17"): each starts from that of the task with its index. A name may
-	// replace the id. "17:3@4" means checkpoint 4 instead of the newest.
+	// array ("17"): each starts from that of the task with its index, or between
+	// sweeps with its parameters. A name may replace the id. "17:3@4" means
+	// checkpoint 4 instead of the newest.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	// Where tasks without a checkpoint of their own start from: the first of
 	// these that exists. Set by the coordinator, from earlier jobs with the same
@@ -1964,7 +1966,24 @@ type Checkpoint struct {
 	Hook   string `protobuf:"bytes,9,opt,name=hook,proto3" json:"hook,omitempty"`
 	// Each rank of a multi-node job restores only its own files instead of those
 	// of all ranks. The number of nodes must then be fixed.
-	OwnRanks      bool `protobuf:"varint,10,opt,name=own_ranks,json=ownRanks,proto3" json:"own_ranks,omitempty"`
+	OwnRanks bool `protobuf:"varint,10,opt,name=own_ranks,json=ownRanks,proto3" json:"own_ranks,omitempty"`
+	// Templates of words that are added to the command when the restored
+	// checkpoint has something to resume from. A path among them must exist; one
+	// with wildcards is replaced by its newest complete match.
+	ResumeArgs []string `protobuf:"bytes,11,rep,name=resume_args,json=resumeArgs,proto3" json:"resume_args,omitempty"`
+	// Template of a path, with wildcards, that must exist for `resume_args` to be
+	// added. Empty: the paths among them, or else any file but logs and settings.
+	ResumeIf string `protobuf:"bytes,12,opt,name=resume_if,json=resumeIf,proto3" json:"resume_if,omitempty"`
+	// `dir` is ".". Set by the coordinator.
+	WholeDir bool `protobuf:"varint,13,opt,name=whole_dir,json=wholeDir,proto3" json:"whole_dir,omitempty"`
+	// Rank 0 of a multi-node job saves `dir` like a single task, and all ranks
+	// restore that. Needed with `resume_args`, `whole_dir` and `every_ms`.
+	Rank0Saves bool `protobuf:"varint,14,opt,name=rank0_saves,json=rank0Saves,proto3" json:"rank0_saves,omitempty"`
+	// The parameters by which `from` pairs the points of two sweeps. Empty: all
+	// that both have and either varies.
+	MatchParams []string `protobuf:"bytes,15,rep,name=match_params,json=matchParams,proto3" json:"match_params,omitempty"`
+	// `from` pairs tasks by index, whatever their parameters.
+	MatchIndex    bool `protobuf:"varint,16,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2065,6 +2084,48 @@ func (x *Checkpoint) GetHook() string {
 func (x *Checkpoint) GetOwnRanks() bool {
 	if x != nil {
 		return x.OwnRanks
+	}
+	return false
+}
+
+func (x *Checkpoint) GetResumeArgs() []string {
+	if x != nil {
+		return x.ResumeArgs
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetResumeIf() string {
+	if x != nil {
+		return x.ResumeIf
+	}
+	return ""
+}
+
+func (x *Checkpoint) GetWholeDir() bool {
+	if x != nil {
+		return x.WholeDir
+	}
+	return false
+}
+
+func (x *Checkpoint) GetRank0Saves() bool {
+	if x != nil {
+		return x.Rank0Saves
+	}
+	return false
+}
+
+func (x *Checkpoint) GetMatchParams() []string {
+	if x != nil {
+		return x.MatchParams
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetMatchIndex() bool {
+	if x != nil {
+		return x.MatchIndex
 	}
 	return false
 }
@@ -6707,7 +6768,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bPlaceUse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\bR\x05index\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\bR\x04size\x12\x14\n" +
-	"\x05first\x18\x03 \x01(\bR\x05first\"\xa6\x02\n" +
+	"\x05first\x18\x03 \x01(\bR\x05first\"\x8a\x04\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
@@ -6721,7 +6782,16 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06signal\x18\b \x01(\tR\x06signal\x12\x12\n" +
 	"\x04hook\x18\t \x01(\tR\x04hook\x12\x1b\n" +
 	"\town_ranks\x18\n" +
-	" \x01(\bR\bownRanks\"\xc0\x01\n" +
+	" \x01(\bR\bownRanks\x12%\n" +
+	"\vresume_args\x18\v \x03(\tB\x04\x80\xd3\x18\tR\n" +
+	"resumeArgs\x12!\n" +
+	"\tresume_if\x18\f \x01(\tB\x04\x80\xd3\x18\tR\bresumeIf\x12!\n" +
+	"\twhole_dir\x18\r \x01(\bB\x04\x80\xd3\x18\tR\bwholeDir\x12%\n" +
+	"\vrank0_saves\x18\x0e \x01(\bB\x04\x80\xd3\x18\tR\n" +
+	"rank0Saves\x12'\n" +
+	"\fmatch_params\x18\x0f \x03(\tB\x04\x80\xd3\x18\tR\vmatchParams\x12%\n" +
+	"\vmatch_index\x18\x10 \x01(\bB\x04\x80\xd3\x18\tR\n" +
+	"matchIndex\"\xc0\x01\n" +
 	"\x10CheckpointSource\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x15\n" +
