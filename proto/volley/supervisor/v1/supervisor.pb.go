@@ -294,6 +294,8 @@ type Spawn struct {
 	SampleMemory bool `protobuf:"varint,24,opt,name=sample_memory,json=sampleMemory" json:"sample_memory,omitempty"`
 	// See runner.Spec.NamedPipes. An older supervisor ignores it.
 	NamedPipes string `protobuf:"bytes,390,opt,name=named_pipes,json=namedPipes" json:"named_pipes,omitempty"`
+	// See runner.Spec.StandbyKey. An older supervisor ignores it.
+	StandbyKey string `protobuf:"bytes,391,opt,name=standby_key,json=standbyKey" json:"standby_key,omitempty"`
 	// See runner.Spec.StopSignal. An older supervisor sends SIGTERM to the process group.
 	StopSignal    uint32 `protobuf:"varint,25,opt,name=stop_signal,json=stopSignal" json:"stop_signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -501,6 +503,13 @@ func (x *Spawn) GetSampleMemory() bool {
 func (x *Spawn) GetNamedPipes() string {
 	if x != nil {
 		return x.NamedPipes
+	}
+	return ""
+}
+
+func (x *Spawn) GetStandbyKey() string {
+	if x != nil {
+		return x.StandbyKey
 	}
 	return ""
 }
@@ -1734,7 +1743,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\x89\a\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xab\a\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -1767,7 +1776,9 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\tcontainer\x18\x17 \x01(\v2\x1f.volley.supervisor.v1.ContainerR\tcontainer\x12#\n" +
 	"\rsample_memory\x18\x18 \x01(\bR\fsampleMemory\x12 \n" +
 	"\vnamed_pipes\x18\x86\x03 \x01(\tR\n" +
-	"namedPipes\x12\x1f\n" +
+	"namedPipes\x12 \n" +
+	"\vstandby_key\x18\x87\x03 \x01(\tR\n" +
+	"standbyKey\x12\x1f\n" +
 	"\vstop_signal\x18\x19 \x01(\rR\n" +
 	"stopSignal\"\x95\x02\n" +
 	"\tContainer\x12\x10\n" +
