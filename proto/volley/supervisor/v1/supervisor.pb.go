@@ -1361,7 +1361,9 @@ type TaskRecord struct {
 	PermitTtlNs    int64    `protobuf:"varint,22,opt,name=permit_ttl_ns,json=permitTtlNs" json:"permit_ttl_ns,omitempty"`
 	PermitsRenewed int64    `protobuf:"varint,23,opt,name=permits_renewed,json=permitsRenewed" json:"permits_renewed,omitempty"`
 	// The encoded volley.v1.WorkerJob, without secrets. Empty: it is in a file.
-	EncodedJob    []byte `protobuf:"bytes,24,opt,name=encoded_job,json=encodedJob" json:"encoded_job,omitempty"`
+	EncodedJob []byte `protobuf:"bytes,24,opt,name=encoded_job,json=encodedJob" json:"encoded_job,omitempty"`
+	// Its point, as a JSON object, in a sweep with SAMPLER_TPE.
+	DrawnPoint    string `protobuf:"bytes,151,opt,name=drawn_point,json=drawnPoint" json:"drawn_point,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1562,6 +1564,13 @@ func (x *TaskRecord) GetEncodedJob() []byte {
 		return x.EncodedJob
 	}
 	return nil
+}
+
+func (x *TaskRecord) GetDrawnPoint() string {
+	if x != nil {
+		return x.DrawnPoint
+	}
+	return ""
 }
 
 // TaskResult is the part of a result that an agent has measured, or has read
@@ -1844,7 +1853,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04args\x18\x05 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x06 \x03(\tR\x03env\" \n" +
 	"\x06Signal\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\"\xc5\x06\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"\xe7\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
@@ -1875,7 +1884,9 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\rpermit_ttl_ns\x18\x16 \x01(\x03R\vpermitTtlNs\x12'\n" +
 	"\x0fpermits_renewed\x18\x17 \x01(\x03R\x0epermitsRenewed\x12\x1f\n" +
 	"\vencoded_job\x18\x18 \x01(\fR\n" +
-	"encodedJob\"\xd6\x03\n" +
+	"encodedJob\x12 \n" +
+	"\vdrawn_point\x18\x97\x01 \x01(\tR\n" +
+	"drawnPoint\"\xd6\x03\n" +
 	"\n" +
 	"TaskResult\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
