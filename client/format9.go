@@ -12,6 +12,12 @@ import (
 // featureOfFormat9 names, for users, something in a job that a cluster without knows_format9 would ignore; empty: nothing.
 func featureOfFormat9(spec *volleyv1.JobSpec) string {
 	switch {
+	case spec.GetSpace().GetSweep().GetWandb() != nil:
+		return "sweep files of W&B"
+	case spec.GetSpace().GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_TPE:
+		return "`sampler: tpe`"
+	case slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasDistribution):
+		return "distributions of parameters"
 	case spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED:
 		return "`metric.score`"
 	case len(spec.GetMetric().GetOver()) > 0:
@@ -30,4 +36,8 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 
 func hasFormatForFalse(template string) bool {
 	return strings.Contains(template, "!:negatable}") || strings.Contains(template, "!:explicit}")
+}
+
+func hasDistribution(p *volleyv1.Param) bool {
+	return len(p.GetFloatRange().GetQuantiles())+len(p.GetChoices().GetWeights()) > 0 || p.GetFloatRange().GetMultipleOf() != 0
 }

@@ -650,7 +650,7 @@ func (sc *scheduler) adopt() error {
 		t := &s.task
 		t.SetJob(j.Job)
 		t.Index, t.Count, t.Attempt, t.Lease = x.TaskIndex, x.TaskCount, x.Attempt, x.Lease
-		t.Supervised, t.Devices = true, x.Devices(sc.devs)
+		t.Supervised, t.Devices, t.AddedRecord = true, x.Devices(sc.devs), x.DrawnPoint
 		if !t.Devices.IsEmpty() && l.devices.IsEmpty() {
 			l.setDevices(t.Devices)
 		}

@@ -52,7 +52,7 @@ func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p 
 	}
 	toRun := p.GetTotal() - p.GetReused()
 	t := render.Table{Header: []string{"INDEX", "RUNS BECAUSE"}, Style: style}
-	if sweep := spec.GetSpace().GetSweep(); sweep != nil && toRun <= maxReasonRows {
+	if sweep := spec.GetSpace().GetSweep(); sweep != nil && !sharding.IsAdaptive(spec) && toRun <= maxReasonRows {
 		space, err := sharding.NewSpace(sweep)
 		if err != nil {
 			return err

@@ -61,7 +61,10 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 	defer files.Close()
 	for left := cmp.Or(req.GetLimit(), math.MaxUint64); left > 0 && scan.next < scan.end; {
 		var page []taskHistory
-		if err := request.ViewJobByNumber(ctx, s.engine, job, func(st *state.State, j *state.Job) { page = scan.nextPage(st, j) }); err != nil {
+		if err := request.ViewJobByNumber(ctx, s.engine, job, func(st *state.State, j *state.Job) {
+			page = scan.nextPage(st, j)
+			params.SetAdded(j.AddedRecords())
+		}); err != nil {
 			return err
 		}
 		for ; len(page) > 0 && left > 0; page = page[1:] {

@@ -74,6 +74,12 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 			r.Tier, r.Reason = volleyv1.WaitTier_WAIT_TIER_LIMIT, what+" is postponed"
 			break
 		}
+		undrawn := state.TasksWithoutPoint(j)
+		if undrawn.Count > 0 && j.UnsatisfiedDependencies() == 0 && !j.IsDeferred() && (task == nil || *task >= undrawn.First) {
+			r.Tier = volleyv1.WaitTier_WAIT_TIER_DEPENDENCY
+			r.Reason = fmt.Sprintf("%s waits for a point, which tpe draws from the results so far; %d of %d tasks have theirs", what, undrawn.First, j.Size)
+			break
+		}
 		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING

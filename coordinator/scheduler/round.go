@@ -410,6 +410,7 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	if gap == 0 {
 		return false
 	}
+	backlog = backlog && !sharding.IsAdaptive(j.Spec) // its points would be drawn before the results that they could use
 	if w.NeedsNamedDevices(j.Shape) {
 		return quota > 0 && r.grantDevices(j, w, attempt, backlog)
 	}

@@ -52,6 +52,11 @@ func readGrowth(m *journalv1.SnapshotGrowth) Growth {
 }
 
 func readAddedRecords(j *Job, m *journalv1.SnapshotAddedRecords) error {
+	if j != nil && uint64(len(m.GetRecords())) <= TasksWithoutPoint(j).Count {
+		j.ownBlankParts()
+		j.drawnPoints = append(j.drawnPoints, m.GetRecords()...)
+		return nil
+	}
 	if j == nil || !j.Growth().isEnabled() {
 		return errors.New("added records do not follow a map that grows")
 	}

@@ -106,6 +106,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 		j.Size = 0
 	}
 	j.points, j.flow = newSweepPoints(spec), newFlowRun(op.GetFlowRun())
+	j.drawnPoints = slices.Clip(op.GetDrawnPoints())
 	if m := spec.GetMultiNode(); sharding.TasksAreRanks(spec) {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
 	}
@@ -271,7 +272,7 @@ func (j *Job) MayShareSlot() bool { return j.Size == 1 && j.needsOnlyRoom() }
 
 // MayQueueAsArray reports whether the job's leases may be in a SlotQueue of arrays.
 func (j *Job) MayQueueAsArray() bool {
-	return j.Size > 1 && j.Spec.GetConcurrency() == 0 && j.needsOnlyRoom()
+	return j.Size > 1 && j.Spec.GetConcurrency() == 0 && j.needsOnlyRoom() && !sharding.IsAdaptive(j.Spec)
 }
 
 // needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.
@@ -724,8 +725,13 @@ func (j *Job) Growth() Growth {
 	return j.records.growth
 }
 
-// AddedRecords are Growth.Records.
-func (j *Job) AddedRecords() []string { return j.Growth().Records }
+// AddedRecords are Growth.Records, or the points that were drawn for an adaptive sweep. They may be kept.
+func (j *Job) AddedRecords() []string {
+	if len(j.drawnPoints) > 0 {
+		return j.drawnPoints
+	}
+	return j.Growth().Records
+}
 
 // AwaitsRecords reports whether the job cannot end before the leader has looked for new records in its rows.
 func (j *Job) AwaitsRecords() bool { return j.Growth().hasUnreadRows() && !j.cancel }
@@ -735,9 +741,12 @@ func (j *Job) MaxSize() uint64 {
 	return max(j.Size, j.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords())
 }
 
-// addedRecord returns the record of task i if a row has added it, or else "".
+// addedRecord returns the record of task i if a row has added it, or its drawn point, or else "".
 func (j *Job) addedRecord(i uint64) string {
-	added := j.AddedRecords()
+	if i < uint64(len(j.drawnPoints)) {
+		return j.drawnPoints[i]
+	}
+	added := j.Growth().Records
 	if seeds := j.Size - uint64(len(added)); i >= seeds {
 		return added[i-seeds]
 	}

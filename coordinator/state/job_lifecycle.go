@@ -774,6 +774,8 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 	for _, p := range j.postponed {
 		free.Subtract(p.Tasks)
 	}
+	undrawn := TasksWithoutPoint(j)
+	free.RemoveRange(undrawn.First, undrawn.Count)
 	if !j.hasTaskDeps() {
 		lc.step.events.tasksBecomeReady(j, free)
 		j.ready.Union(free)
@@ -876,7 +878,7 @@ func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	switch ok, failed := lc.jobs.taskDependencyState(j, i); {
 	case failed:
 		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
-	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0 && !j.postponed.contains(i):
+	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0 && !j.postponed.contains(i) && i < TasksWithoutPoint(j).First:
 		lc.step.events.taskBecomesReady(j, i)
 		j.ready.Add(i)
 	}
@@ -1005,6 +1007,9 @@ func (lc *jobLifecycle) check() error {
 func (lc *jobLifecycle) checkJob(j *Job) error {
 	if j.Size == 0 && j.whyEmpty() == "" || j.Size > maxSize {
 		return fmt.Errorf("size %d", j.Size)
+	}
+	if i, ok := j.ready.Max(); ok && i < j.Size && i >= TasksWithoutPoint(j).First {
+		return fmt.Errorf("task %d is ready without a point", i)
 	}
 	if !subset(j.stopping, j.killing) {
 		return fmt.Errorf("stopping is not within killing")

@@ -37,6 +37,9 @@ type jobProgress struct {
 	// points is set for a sweep of multi-node jobs, and flow for a flow.
 	points *sweepPoints
 	flow   *flowRun
+	// drawnPoints are those of the first tasks of an adaptive sweep, as JSON objects. Frozen copies and readers share
+	// them, so they are only appended to.
+	drawnPoints []string
 
 	leases idList
 	// fence: no tasks are added to leases with a smaller number, see loseTasks.
@@ -71,7 +74,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
-	return p.points == nil && p.flow == nil && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
+	return p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.otherReasons == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0

@@ -330,6 +330,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.lifecycle.resumePostponed(op.ResumePostponed)
 	case *journalv1.Entry_StoreOutputs:
 		return s.results.storeOutputs(op.StoreOutputs)
+	case *journalv1.Entry_DrawPoints:
+		return drawPoints(&s.lifecycle, op.DrawPoints)
 	case *journalv1.Entry_AddRecords:
 		return s.lifecycle.addRecords(op.AddRecords)
 	case *journalv1.Entry_StoreRows:

@@ -88,6 +88,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 		}
 		end = r.GetFirst() + r.GetCount()
 	}
+	if err := checkDrawnPoints(op, end); err != nil {
+		return err
+	}
 	_, err := inheritedRecords(jobs, op)
 	return err
 }

@@ -36,6 +36,7 @@ var layers = []layer{
 	{folder: "coordinator/internal/livehistory", allow: []string{"proto", "internal"}, reason: "values of running tasks must not reach the engine"},
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
+	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/job/binding", allow: []string{"proto", "sharding", "internal", "internal/job/definition"}, reason: "pure: a stored spec and values in, a JobSpec out"},
@@ -53,7 +54,7 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/tpe", "proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -162,7 +163,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"internal/job/tpe", "proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -188,7 +189,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/grower",
 		allow: []string{
-			"proto", "internal", "internal/data/dataset", "coordinator/state",
+			"sharding", "internal/job/tpe", "proto", "internal", "internal/data/dataset", "coordinator/state",
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
 		},
 		reason: "it reads the rows of running jobs, and serves no call",
@@ -214,7 +215,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/planner",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
+			"internal/job/tpe", "proto", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
 			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
 		},
 		reason: "it completes a submit that was checked, and serves no call",

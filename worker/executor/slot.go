@@ -356,11 +356,7 @@ func (s *Slot) computeParameters(c *execution) (err error) {
 	c.records = sharding.Run{First: c.index, Count: c.count}
 	switch {
 	case p.space != nil:
-		index := c.index
-		if point := c.task.Spec.GetSweepPoint(); point != nil {
-			index = point.GetIndex()
-		}
-		if err := p.space.Decode(index, &s.point); err != nil {
+		if err := decodeSweepPoint(p.space, c, &s.point); err != nil {
 			return err
 		}
 		c.parameters = s.point

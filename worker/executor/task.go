@@ -55,7 +55,7 @@ type Task struct {
 	// DoneRecords are the offsets of the records of a map that earlier attempts or jobs have done, ascending.
 	// For a fused task they count from Index.
 	DoneRecords []sharding.Run
-	// AddedRecord is its record, a JSON object, if a row has added that to the map.
+	// AddedRecord is its record, a JSON object, if a row has added that to the map; or its point in an adaptive sweep.
 	AddedRecord string
 	// Records takes what ReportRecords is given; nil: nothing does.
 	Records RecordSink

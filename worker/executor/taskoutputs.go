@@ -3,7 +3,6 @@
 package executor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -221,13 +220,10 @@ func outputsOfAdopted(c execution) *saver.Outputs {
 	if templates == nil || spec.GetSpace().GetMap() != nil {
 		return nil
 	}
-	sweep, index := cmp.Or(spec.GetSweepPoint().GetSweep(), spec.GetSpace().GetSweep()), c.index
-	if point := spec.GetSweepPoint(); point != nil {
-		index = point.GetIndex()
-	}
+	sweep := sharding.SweepOf(spec)
 	if sweep != nil && strings.Contains(strings.Join(spec.GetOutputs().GetFiles(), ""), "{") { // a sweep may take seconds to enumerate
 		if space, err := sharding.NewSpace(sweep); err == nil {
-			c.parameters, _ = space.At(index)
+			_ = decodeSweepPoint(space, &c, &c.parameters) // the task has started with it
 		}
 	}
 	paths, _ := expandOutputs(templates, &c)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/output"
@@ -42,6 +43,8 @@ type taskRecord struct {
 	renewed clock.Moment
 	// encodedJob is empty if the job is in the specStore.
 	encodedJob []byte
+	// DrawnPoint is Task.AddedRecord in an adaptive sweep.
+	DrawnPoint string
 }
 
 // fillTaskRecord overwrites m with the record of an execution whose output begins at place. uuids are
@@ -58,6 +61,9 @@ func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Posit
 	if t.job != nil {
 		m.EncodedJob = t.job.encoded
 	}
+	if sharding.IsAdaptive(t.Spec) {
+		m.DrawnPoint = t.AddedRecord
+	}
 	if t.Permit != nil {
 		h := t.Permit.HeldSlot()
 		m.PermitTokens, m.PermitTtlNs, m.PermitsRenewed = h.Tokens, int64(h.TTL), int64(h.Renewed)
@@ -73,7 +79,7 @@ func parseTaskRecord(m *supervisorv1.TaskRecord) (taskRecord, error) {
 		staleResults: selfreport.Stamp{Inode: m.GetStaleResultsInode(), Size: m.GetStaleResultsSize(), Modified: m.GetStaleResultsModifiedUnixNs()},
 		devices:      m.GetDevices(), share: min(m.GetDeviceShareMilli(), devices.Whole), memory: max(m.GetDeviceMemoryBytes(), 0),
 		tokens: m.GetPermitTokens(), ttl: time.Duration(m.GetPermitTtlNs()), renewed: clock.Moment(m.GetPermitsRenewed()),
-		encodedJob: m.GetEncodedJob(),
+		encodedJob: m.GetEncodedJob(), DrawnPoint: m.GetDrawnPoint(),
 	}
 	switch {
 	case k.place.Start[0] < 0, k.place.Start[1] < 0,

@@ -154,7 +154,7 @@ func (s *inputSource) pairTasks(spec *volleyv1.JobSpec) ([]*volleyv1.Child, erro
 			return nil, s.errorf("can give the files of a row only to a task with that one row: remove `shard`, `serve` and `grow`, or write `of: all`")
 		}
 		return succeeded, nil
-	case space.GetSweep() != nil && s.results[0].GetParams() != "" && uint64(len(s.results)) >= s.job.GetSize():
+	case space.GetSweep() != nil && !sharding.IsAdaptive(spec) && s.results[0].GetParams() != "" && uint64(len(s.results)) >= s.job.GetSize():
 		return s.pairPoints(space.GetSweep())
 	case len(s.results) == 1:
 		return nil, nil

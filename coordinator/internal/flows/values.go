@@ -52,6 +52,7 @@ func (r *valueReader) readValues(ctx context.Context, job uint64) (map[string]sh
 		spec   *volleyv1.JobSpec
 		task   *volleyv1.Child
 		stored state.StoredOutput
+		added  []string
 	)
 	if err := request.ViewJobByNumber(ctx, r.Engine, job, func(st *state.State, j *state.Job) {
 		if code := state.MainFailure(j).GetExitCode(); code != 0 {
@@ -66,13 +67,13 @@ func (r *valueReader) readValues(ctx context.Context, job uint64) (map[string]sh
 		if multi := j.MultiNode(); multi != nil {
 			index = uint64(j.Spec.GetMultiNode().GetMainNode()) * multi.RanksPerNode()
 		}
-		spec, task = j.Spec, st.Task(j, index)
+		spec, task, added = j.Spec, st.Task(j, index), j.AddedRecords()
 		stored, _ = j.StoredOutput(index)
 	}); err != nil {
 		return nil, err
 	}
 	if spec.GetSpace() != nil {
-		addFields(values, "", r.readParams(ctx, job, spec, task.GetIndex()))
+		addFields(values, "", r.readParams(ctx, job, spec, added, task.GetIndex()))
 	}
 	if stored.Length > 0 {
 		reader := r.Outputs.NewReader()
@@ -87,13 +88,14 @@ func (r *valueReader) readValues(ctx context.Context, job uint64) (map[string]sh
 	return values, nil
 }
 
-func (r *valueReader) readParams(ctx context.Context, job uint64, spec *volleyv1.JobSpec, index uint64) []byte {
+func (r *valueReader) readParams(ctx context.Context, job uint64, spec *volleyv1.JobSpec, added []string, index uint64) []byte {
 	p, err := r.Points.Get(job, spec)
 	if err != nil {
 		return nil
 	}
 	defer p.Close()
 	_ = p.OpenData(ctx, r.Outputs.Blobs) // without it the task has no parameters
+	p.SetAdded(added)
 	return []byte(cmp.Or(p.Params(index), fmt.Sprintf(`{"index":%d}`, index)))
 }
 

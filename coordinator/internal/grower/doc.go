@@ -8,4 +8,6 @@
 // What it knows beside the state (identities, depths, links) is in memory only, and follows from the job's
 // records and rows. A new leader reads them all again, and so does this one after an error. An entry names
 // the size of the job, so that one which is late or repeated adds nothing.
+//
+// In the same way it draws the points of adaptive sweeps, with package tpe, whenever state.PointsWanted asks for some.
 package grower

@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Grower starts, wakes and stops the goroutines of growing jobs. It is safe for concurrent use, and only Close blocks.
@@ -20,13 +21,19 @@ type Grower struct {
 
 	running sync.WaitGroup
 	mu      sync.Mutex
-	jobs    map[uint64]*growingJob
+	jobs    map[uint64]*jobGoroutine
 	closed  bool
+}
+
+// jobGoroutine controls the goroutine of a growingJob or an adaptiveSweep.
+type jobGoroutine struct {
+	wake chan struct{}
+	stop context.CancelFunc
 }
 
 // New returns a grower for the jobs of an engine.
 func New(eng request.Engine, cache *points.Cache, blobs dataset.Blobs) *Grower {
-	return &Grower{engine: eng, points: cache, blobs: blobs, jobs: map[uint64]*growingJob{}}
+	return &Grower{engine: eng, points: cache, blobs: blobs, jobs: map[uint64]*jobGoroutine{}}
 }
 
 // Resume continues the jobs of the previous leader. Call it in a view.
@@ -54,15 +61,19 @@ func (g *Grower) jobChanged(st *state.State, id uint64) {
 	switch j, growing := st.Job(id), g.jobs[id]; {
 	case j == nil || !j.Live():
 		g.stopJob(id)
-	case !j.AwaitsRecords() || g.closed:
+	case !j.AwaitsRecords() && state.PointsWanted(j) == 0 || g.closed:
 	case growing == nil:
 		ctx, cancel := context.WithCancel(context.Background())
-		growing = &growingJob{grower: g, id: id, spec: j.Spec, hasNewRows: make(chan struct{}, 1), stop: cancel}
-		g.jobs[id] = growing
-		g.running.Go(func() { growing.run(ctx) })
+		wake := make(chan struct{}, 1)
+		g.jobs[id] = &jobGoroutine{wake, cancel}
+		run := (&growingJob{grower: g, id: id, spec: j.Spec, hasNewRows: wake}).run
+		if sharding.IsAdaptive(j.Spec) {
+			run = (&adaptiveSweep{engine: g.engine, id: id, spec: j.Spec, wantsPoints: wake}).run
+		}
+		g.running.Go(func() { run(ctx) })
 	default:
 		select {
-		case growing.hasNewRows <- struct{}{}:
+		case growing.wake <- struct{}{}:
 		default:
 		}
 	}

@@ -29,7 +29,6 @@ type growingJob struct {
 	id         uint64
 	spec       *volleyv1.JobSpec
 	hasNewRows chan struct{}
-	stop       context.CancelFunc
 
 	// graph has the rows before cursor; nil: all have to be read.
 	graph  *graph

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/stoprule"
+	"github.com/volley-batch/volley/internal/job/tpe"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -90,6 +91,10 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 	if n := p.Size(); n == 0 || n > math.MaxInt64 {
 		p.Close()
 		return nil, request.Invalid("the job has %d tasks: 1 to 2^63-1 are possible", n)
+	}
+	if err := tpe.CheckJob(spec, p.Size()); err != nil {
+		p.Close()
+		return nil, request.Invalid("sweep.sampler: %v", err)
 	}
 	if err := checkPlaceholders(spec, p); err != nil {
 		p.Close()

@@ -75,6 +75,9 @@ func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
 	if err != nil {
 		return workKey{}, fmt.Errorf("points of job %d: %w", j.ID, err)
 	}
+	for _, point := range j.drawnPoints {
+		space = append(space, point...)
+	}
 	program := c.program
 	if !c.keepDone { // with keepDone any program counts
 		program = j.program
@@ -99,12 +102,12 @@ func (c *comparison) workIdentity(p *points.Points, i uint64, id sharding.ID) sh
 
 // isWorkOf reports whether every index means the same in e as in the new job.
 func (c *comparison) isWorkOf(e *earlierWork) bool {
-	return c.Size() == e.size && c.program == e.program && proto.Equal(c.Spec.GetSpace(), spaceWithoutRows(e.spec))
+	return !sharding.IsAdaptive(c.Spec) && c.Size() == e.size && c.program == e.program && proto.Equal(c.Spec.GetSpace(), spaceWithoutRows(e.spec))
 }
 
-// each calls f with the identities of all points of p, until ctx ends.
+// each calls f with the identities of all known points of p, until ctx ends.
 func (c *comparison) each(ctx context.Context, p *points.Points, f func(i uint64, id sharding.ID)) error {
-	for i := range p.Size() {
+	for i := range p.Known() {
 		if i&0xfff == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}

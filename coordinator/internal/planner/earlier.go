@@ -31,6 +31,8 @@ type earlierWork struct {
 	program sharding.ID
 	spec    *volleyv1.JobSpec
 	size    uint64
+	// drawnPoints are those of an adaptive sweep. They hold for all its jobs, too.
+	drawnPoints []string
 	// adjusted is set if spec was modified, see withOpened and withWritten.
 	adjusted bool
 	runs     []doneRun
@@ -134,6 +136,8 @@ type earlierJob struct {
 	program sharding.ID
 	// changes caches comparison.changesSince.
 	changes string
+	// drawnPoints are those of an adaptive sweep.
+	drawnPoints []string
 	// keptDone is set if it was submitted with keep_done.
 	keptDone bool
 	counts   *volleyv1.Counts

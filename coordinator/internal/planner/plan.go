@@ -23,6 +23,8 @@ type plan struct {
 	// sources are checkpoints from which tasks without a reused result may continue.
 	sources        []*volleyv1.CheckpointSource
 	sourcesOmitted bool // more than maxSourceRuns were found
+	// drawnPoints are those with which an adaptive sweep begins.
+	drawnPoints []string
 	// records is set for a map with Map.data that reuses some.
 	records *recordReuse
 	// runReasons has the tasks that have to run, by reason; nil: nobody asks.

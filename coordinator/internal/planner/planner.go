@@ -78,7 +78,7 @@ func (pl *Planner) AddReuse(ctx context.Context, op *journalv1.Submit, p *points
 		return err
 	}
 	spec := op.GetSpec()
-	op.Reuse = out.reuse
+	op.Reuse, op.DrawnPoints = out.reuse, out.drawnPoints
 	if err := reuseRecords(ctx, pl.outputs, op, out.records); err != nil {
 		return fmt.Errorf("reuse the records of earlier jobs: %w", err)
 	}
@@ -197,6 +197,9 @@ func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 	if err != nil {
 		return err
 	}
+	if err := adoptDrawnPoints(ctx, out, now, before); err != nil {
+		return err
+	}
 	same, size := slices.IndexFunc(before, now.isWorkOf), now.Size()
 	switch {
 	case sharding.TasksAreRanks(now.Spec): // done as a whole or not at all
@@ -255,6 +258,9 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 				facts: factsOf(st, j), counts: j.Counts(), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
 				mayHaveFiles: jobresults.MayHaveFiles(j),
 			}
+			if sharding.IsAdaptive(j.Spec) {
+				e.drawnPoints = j.AddedRecords()
+			}
 			if now.Set != nil && j.Terminal() {
 				e.summary = j.Proto()
 			}
@@ -311,7 +317,7 @@ func (pl *Planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []
 			e := kinds[k]
 			if e == nil {
 				e = newEarlierWork(k.program, j.Spec, j.Size)
-				e.adjusted = j.adjusted
+				e.adjusted, e.drawnPoints = j.adjusted, j.drawnPoints
 				kinds[k], list = e, append(list, e)
 			}
 			e.add(j, now.keepDone)
@@ -344,8 +350,12 @@ func (pl *Planner) pointsOf(ctx context.Context, now *comparison, e *earlierWork
 	} else {
 		p, err = pl.points.Get(e.runs[0].job, e.spec)
 	}
-	if err != nil || points.DataOf(e.spec) == nil {
-		return p, err
+	if err != nil {
+		return nil, err
+	}
+	if points.DataOf(e.spec) == nil {
+		p.SetAdded(e.drawnPoints)
+		return p, nil
 	}
 	pieces := now.kind.Of(points.DataOf(e.spec))
 	if now.Set == nil || len(pieces) == 0 {

@@ -27,6 +27,7 @@ import (
 type Points struct {
 	Spec     *volleyv1.JobSpec
 	space    *sharding.Space
+	drawn    []string // of an adaptive sweep, see SetAdded
 	Manifest *sharding.Manifest
 	shards   *sharding.Shards
 	reader   *sharding.Reader
@@ -69,8 +70,12 @@ func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) 
 	return nil
 }
 
-// SetAdded extends the open data set by all records that rows have added to the map so far. It takes constant time.
+// SetAdded extends the open data set by all records that rows have added to the map so far, or gives an adaptive sweep
+// the points that were drawn. It takes constant time.
 func (p *Points) SetAdded(records []string) {
+	if sharding.IsAdaptive(p.Spec) {
+		p.drawn = records
+	}
 	if p.Records == nil || len(records) == 0 {
 		return
 	}
@@ -191,11 +196,29 @@ func (p *Points) Size() uint64 {
 	}
 }
 
+// Known is the number of the first indexes that have their points: Size, except in an adaptive sweep.
+func (p *Points) Known() uint64 {
+	if sharding.IsAdaptive(p.Spec) {
+		return uint64(len(p.drawn))
+	}
+	return p.Size()
+}
+
+func (p *Points) sweepPoint(i uint64) (sharding.Point, error) {
+	switch {
+	case !sharding.IsAdaptive(p.Spec):
+		return p.space.At(i)
+	case i >= p.Known():
+		return sharding.Point{}, errNoPoint
+	}
+	return sharding.SearchSpace{Space: p.space}.ParsePoint(p.drawn[i])
+}
+
 // Params renders the point of an index as a JSON object; "" for plain arrays.
 func (p *Points) Params(i uint64) string {
 	switch {
 	case p.space != nil:
-		if pt, err := p.space.At(i); err == nil {
+		if pt, err := p.sweepPoint(i); err == nil {
 			return string(pt.AppendWritten(nil))
 		}
 	case p.shards != nil && i < p.shards.Len():
@@ -229,7 +252,7 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 	v := outputpaths.Values{Job: job, Index: c.GetIndex()}
 	switch {
 	case p.space != nil:
-		v.Point, _ = p.space.At(v.Index)
+		v.Point, _ = p.sweepPoint(v.Index)
 	case p.outputs.OfRecords && p.Records != nil:
 		v.Point, _ = p.Records.Point(v.Index)
 	default:
@@ -264,7 +287,7 @@ func hasManyRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetByt
 func (p *Points) Identity(i uint64) (id sharding.ID, err error) {
 	switch {
 	case p.space != nil:
-		pt, err := p.space.At(i)
+		pt, err := p.sweepPoint(i)
 		return sharding.ParamsIdentity(pt), err
 	case p.shards != nil:
 		switch {

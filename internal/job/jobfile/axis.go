@@ -20,6 +20,9 @@ type axisReader struct {
 	scale volleyv1.Scale
 	steps uint64
 	step  int64
+
+	multiple float64
+	weights  []float64
 }
 
 // axisForm makes the field of a key that defines the values of a parameter. A
@@ -66,6 +69,25 @@ var axisFields = []field[*axisReader]{
 		func(d *decoder, n *node, path string, a *axisReader) { readChoices(d, n, path, a.p) }),
 	axisForm("choice", "list", "Another word for values.", "choice: [adam, sgd]",
 		func(d *decoder, n *node, path string, a *axisReader) { readChoices(d, n, path, a.p) }),
+	axisForm("normal", "[mean, deviation]", "A normal distribution, cut off at 3.5 standard deviations.", "normal: [0, 1]", readNormal),
+	axisForm("logNormal", "[mean, deviation]", "Numbers whose natural logarithm is `normal`.", "logNormal: [-7, 1]", readLogNormal),
+	axisForm("beta", "[a, b]", "A beta distribution, from 0 to 1.", "beta: [2, 5]", readBeta),
+	{
+		key: "multipleOf", typ: "number", doc: "With log, float and distributions: each drawn number is rounded to the nearest multiple.", example: "multipleOf: 8",
+		read: func(d *decoder, n *node, path string, a *axisReader) {
+			a.multiple, a.at["multipleOf"] = readPositive(d, n, path), n
+		},
+	},
+	{
+		key: "weights", typ: "list of numbers", def: "equal", doc: "With values: how often each is drawn.", example: "weights: [3, 1]",
+		read: func(d *decoder, n *node, path string, a *axisReader) {
+			items, _ := d.list(n, path, "numbers")
+			for i, item := range items {
+				a.weights = append(a.weights, readPositive(d, item, indexPath(path, i)))
+			}
+			a.at["weights"] = n
+		},
+	},
 	{
 		key: "steps", typ: "integer", doc: "With log, float, or int on a log scale: the number of evenly spaced values. grid and zip need it; other samplers then draw from these values only.", example: "steps: 8",
 		read: func(d *decoder, n *node, path string, a *axisReader) {
@@ -119,13 +141,17 @@ func readAxis(d *decoder, n *node, path string, p *volleyv1.Param) {
 	}
 	refuse("scale", "float", "int")
 	refuse("step", "int")
+	refuse("weights", "values", "choice")
+	refuse("multipleOf", "log", "float", "normal", "logNormal", "beta")
 	refuse("steps", "log", "float", "int")
 	if len(d.errors) > before {
 		return
 	}
 	switch x := p.Axis.(type) {
+	case *volleyv1.Param_Choices:
+		x.Choices.Weights = a.weights
 	case *volleyv1.Param_FloatRange:
-		x.FloatRange.Steps = a.steps
+		x.FloatRange.Steps, x.FloatRange.MultipleOf = a.steps, a.multiple
 		if a.scale != volleyv1.Scale_SCALE_UNSPECIFIED {
 			x.FloatRange.Scale = a.scale
 		}

@@ -132,9 +132,10 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 	}
 }
 
-// addTextsOfTasks adds the paths of each task of an array or a sweep; false: there are too many, or it is a map.
+// addTextsOfTasks adds the paths of each task of an array or a sweep; false: there are too many, their points are
+// drawn later, or it is a map.
 func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
-	if pn.spec.GetSpace().GetMap() != nil || sharding.TasksAreRanks(pn.spec) || size > maxNamingTasks {
+	if pn.spec.GetSpace().GetMap() != nil || sharding.TasksAreRanks(pn.spec) || sharding.IsAdaptive(pn.spec) || size > maxNamingTasks {
 		return false
 	}
 	var space *sharding.Space

@@ -25,7 +25,7 @@ func spellRange(d *decoder, ends *node, path string, p *volleyv1.Param) {
 	if steps == 0 && r.GetMin() == r.GetMax() {
 		steps = 1
 	}
-	if steps == 0 || !strings.Contains(low+high, ".") {
+	if steps == 0 || r.GetMultipleOf() > 0 || !strings.Contains(low+high, ".") {
 		return
 	}
 	if steps > maxListedSteps {

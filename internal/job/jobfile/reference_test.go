@@ -101,12 +101,16 @@ func TestReferenceExamples(t *testing.T) {
 					"format": ", sampler: file, file: p", "delimiter": ", sampler: file, file: p", "encoding": ", sampler: file, file: p",
 					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p", "sheet": ", sampler: file, file: p",
 				}[r.key]
-				src = fmt.Sprintf("%ssweep: {%s%s}\n", prog, r.example, more)
+				if r.key == "startupPoints" {
+					more = ", sampler: tpe, points: 3, params: {lr: {float: [0, 1]}}"
+				}
+				src = fmt.Sprintf("%smetric: {name: x, goal: min}\nsweep: {%s%s}\n", prog, r.example, more)
 			case "sweep.params.NAME":
 				more := map[string]string{
 					"log": ", steps: 2", "float": ", steps: 2", "steps": ", log: [1, 2]", "step": ", int: [2, 12]", "scale": ", steps: 2, float: [1, 2]", "when": ", values: [1]",
+					"multipleOf": ", log: [8, 64]", "weights": ", values: [a, b]",
 				}[r.key]
-				src = fmt.Sprintf("%ssweep: {params: {opt: [sgd, adam], x: {%s%s}}}\n", prog, r.example, more)
+				src = fmt.Sprintf("%ssweep: {sampler: lhs, points: 2, params: {opt: [sgd, adam], x: {%s%s}}}\n", prog, r.example, more)
 			case "map":
 				more := ", over: a.txt"
 				if r.key == "over" {

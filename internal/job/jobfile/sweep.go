@@ -3,27 +3,30 @@
 package jobfile
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/job/tpe"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 var (
-	samplerWords  = []string{"grid", "zip", "random", "sobol", "lhs", "list", "file"}
+	samplerWords  = []string{"grid", "zip", "random", "sobol", "lhs", "list", "file", "tpe"}
 	samplerValues = []volleyv1.Sampler{
 		volleyv1.Sampler_SAMPLER_GRID, volleyv1.Sampler_SAMPLER_ZIP, volleyv1.Sampler_SAMPLER_RANDOM,
 		volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_LIST, volleyv1.Sampler_SAMPLER_FILE,
+		volleyv1.Sampler_SAMPLER_TPE,
 	}
 )
 
 var sweepFields = []field[*volleyv1.Sweep]{
 	{
-		key: "sampler", typ: "grid | zip | random | sobol | lhs | list | file", def: "grid",
-		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. list: the points listed in `points`. file: the rows of `file`.",
+		key: "sampler", typ: "grid | zip | random | sobol | lhs | tpe | list | file", def: "grid",
+		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. tpe: each of `points` is drawn from the results so far. list: the points listed in `points`. file: the rows of `file`.",
 		example: "sampler: grid",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			s.Sampler, _ = oneOf(d, n, path, false, samplerWords, samplerValues)
@@ -34,17 +37,24 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		read: readParams,
 	},
 	{
-		key: "points", typ: "integer, or list of mappings", doc: "For random, sobol and lhs, the number of points. For list, the points themselves.", example: "points: 64",
+		key: "points", typ: "integer, or list of mappings", doc: "For random, sobol, lhs and tpe, the number of points. For list, the points themselves.", example: "points: 64",
 		read: readPoints,
 	},
 	{
-		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol and lhs, 0 to 2^64-1.", example: "seed: 7",
+		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol, lhs and tpe, 0 to 2^64-1.", example: "seed: 7",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			v, ok := n.uint64()
 			if !ok {
 				d.errorf(n, path, "", "%s must be an integer from 0 to 2^64-1, not %s", path, n.describe())
 			}
 			s.Seed = v
+		},
+	},
+	{
+		key: "startupPoints", typ: "integer", def: "10", doc: "For tpe: how many points are drawn at random first.", example: "startupPoints: 20",
+		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
+			v, _ := d.integer(n, path, 1, sharding.MaxAdaptivePoints)
+			s.StartupPoints = uint64(v)
 		},
 	},
 	{
@@ -136,6 +146,11 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 			refuse(key, "it describes the table of `sampler: file`; a parameter belongs under `params`")
 		}
 	}
+	if sw.Sampler == volleyv1.Sampler_SAMPLER_TPE {
+		sw.StartupPoints = cmp.Or(sw.StartupPoints, tpe.DefaultStartupPoints)
+	} else {
+		refuse("startupPoints", "remove it, or write `sampler: tpe`")
+	}
 	points := n.get("points")
 	switch sw.Sampler {
 	case volleyv1.Sampler_SAMPLER_GRID, volleyv1.Sampler_SAMPLER_ZIP:
@@ -145,9 +160,10 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 		} else {
 			refuse("points", "remove it, or write `sampler: sobol`, `random` or `lhs`")
 		}
+		refuseDistributions(d, n.get("params"), keyPath(path, "params"))
 		refuse("seed", "remove it")
 		refuse("file", "write `sampler: file`")
-	case volleyv1.Sampler_SAMPLER_RANDOM, volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS:
+	case volleyv1.Sampler_SAMPLER_RANDOM, volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_TPE:
 		need("params", "add `params: {lr: {log: [1e-4, 1e-1]}}`")
 		need("points", "add `points: 64`")
 		refuse("file", "write `sampler: file`")

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/tpe"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -37,12 +38,16 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 		r.errorf(root.entry("sweep").key, "sweep", "divide it into several jobs", "the sweep has %d points; with multiNode the maximum is %d", space.Len(), sharding.MaxMultiNodePoints)
 		return 0
 	}
+	if err := tpe.CheckJob(spec, space.Len()); err != nil {
+		r.errorf(root.get("sweep").get("sampler"), "sweep.sampler", "", "%v", err)
+		return 0
+	}
 	checkFormats(r, templates.formats, space)
 	for _, w := range sharding.IdleConditions(space) {
 		warnOfIdleCondition(r, root, w)
 	}
 	rows, all := sharding.Distinct(sw, space)
-	if rows == nil {
+	if rows == nil || sharding.IsAdaptive(spec) && !all { // tpe avoids repetitions itself, while there are other points
 		return space.Len()
 	}
 	size := uint64(len(rows.GetCells()) / len(rows.GetColumns()))

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package grower
+
+import (
+	"context"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// pointsPerEntry lets the first tasks start while more points are drawn.
+const pointsPerEntry = 64
+
+// adaptiveSweep draws the points of one job. It belongs to the goroutine of run.
+type adaptiveSweep struct {
+	engine      request.Engine
+	id          uint64
+	spec        *volleyv1.JobSpec
+	wantsPoints chan struct{}
+	// search has the points of the job; nil: they have to be read.
+	search *tpe.Search
+}
+
+// run draws points until ctx ends.
+func (s *adaptiveSweep) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := s.drawWantedPoints(ctx); err != nil { // the sweep is valid, so it is the journal that has refused
+			s.search = nil
+			_ = clock.Sleep(ctx, firstPause)
+			continue
+		}
+		select {
+		case <-s.wantsPoints:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// drawWantedPoints returns when they are durable.
+func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
+	var (
+		wanted  uint64
+		drawn   []string
+		results []tpe.Result
+	)
+	err := jobresults.ViewEarlierJob(ctx, s.engine, s.id, func(j *state.Job) {
+		wanted, drawn, results = state.PointsWanted(j), j.AddedRecords(), resultsOfTasks(j)
+	})
+	if err != nil || wanted == 0 {
+		return err
+	}
+	if s.search == nil || s.search.Tasks() != len(drawn) {
+		if s.search, err = tpe.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
+			return err
+		}
+	}
+	op := &journalv1.DrawPoints{Job: s.id, First: uint64(len(drawn))}
+	for uint64(len(op.Points)) < min(wanted, pointsPerEntry) {
+		op.Points = append(op.Points, s.search.DrawTrial(results)...)
+	}
+	_, err = s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_DrawPoints{DrawPoints: op}})
+	return err
+}
+
+// resultsOfTasks returns one for each task that has a point.
+func resultsOfTasks(j *state.Job) []tpe.Result {
+	results := make([]tpe.Result, len(j.AddedRecords()))
+	for _, block := range j.Blocks() {
+		for _, task := range j.AppendRanked(nil, block) {
+			if j.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX {
+				task.Value = -task.Value
+			}
+			results[task.Index] = tpe.Result{HasLoss: true, Loss: task.Value, StoppedAt: state.EarlyStopOf(j, task.Index).GetStep()}
+		}
+	}
+	return results
+}
