@@ -37,6 +37,7 @@ var layers = []layer{
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
+	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/job/binding", allow: []string{"proto", "sharding", "internal", "internal/job/definition"}, reason: "pure: a stored spec and values in, a JobSpec out"},
@@ -54,7 +55,7 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/tpe", "proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/wandb", "internal/job/tpe", "proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -293,7 +294,7 @@ var layers = []layer{
 	},
 	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
-		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
+		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
 	},
 	{

@@ -512,6 +512,9 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err := b.expandCommand(c); err != nil {
 		return err
 	}
+	if err := passWandbConfig(b, c); err != nil {
+		return err
+	}
 	if err := s.setUvEnv(c); err != nil {
 		return err
 	}
@@ -833,6 +836,7 @@ func (s *Slot) endKeptOutput(t *Task, r *Result) {
 func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	c.removeHostsFile()
 	c.removeShellFile()
+	removeWandbConfig(c)
 	var merged selfreport.Report
 	if s.sock != nil {
 		s.sock.End(&merged)
@@ -965,6 +969,7 @@ func (s *Slot) leaveDir(c *execution) {
 		c.ownInputs = nil
 	}
 	c.removeShellFile()
+	removeWandbConfig(c)
 	if c.recordsPath != "" {
 		// The task may have removed it.
 		_ = taskfile.Remove(c.recordsPath)

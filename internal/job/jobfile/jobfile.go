@@ -210,6 +210,9 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		return nil, err
 	}
 	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
+	if f.Spec.GetSpace().GetSweep().GetWandb() != nil {
+		l.dir = wandbStartDir(f.Spec.GetCommand(), l.dir)
+	}
 	out, err := l.load(ctx)
 	if o.Register && err == nil {
 		out.Definition = newDefinition(out, written)

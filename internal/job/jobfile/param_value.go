@@ -22,7 +22,7 @@ func checkParamName(d *decoder, key *node, path string) bool {
 		d.errorf(key, path, "a name has a letter, and none of { } = :", "%q is not a valid parameter name", clip(name, 60))
 	case len(name) > maxName:
 		d.errorf(key, path, "", "a parameter name may have at most %d characters, not %d", maxName, len(name))
-	case slices.Contains(reservedNames, name):
+	case slices.Contains(reservedNames, name) && !key.isLiteral:
 		d.errorf(key, path, "choose another name", "{%s} is reserved and cannot be a parameter", name)
 	default:
 		return true
@@ -33,7 +33,7 @@ func checkParamName(d *decoder, key *node, path string) bool {
 // paramAliases returns the names by which templates and variables know parameters, or nil if those
 // are the written ones.
 func paramAliases(written []string) []string {
-	if !slices.ContainsFunc(written, func(name string) bool { return !sharding.ValidName(name) }) {
+	if !slices.ContainsFunc(written, func(name string) bool { return !sharding.ValidName(name) || slices.Contains(reservedNames, name) }) {
 		return nil
 	}
 	aliases, _ := sharding.ColumnAliases(written) // NewSpace refuses so many that this fails

@@ -36,14 +36,20 @@ func parse(name string, src []byte, o Options) (*File, error) {
 		return nil, &Error{[]Diagnostic{*other}}
 	}
 	isFlow := root.get("steps") != nil
-	if ds == nil && !isFlow {
+	isWandb := isWandbFile(root)
+	if ds == nil && !isFlow && !isWandb {
 		ds = o.applyOverrides(root)
 	}
 	var file *File
-	var err error = &Error{sortDiagnostics(ds)}
-	if ds == nil && isFlow {
+	var err error
+	switch {
+	case ds != nil:
+		err = &Error{sortDiagnostics(ds)}
+	case isFlow:
 		file, err = decodeFlow(name, root, o)
-	} else if ds == nil {
+	case isWandb:
+		file, err = decodeWandbFile(name, root, o)
+	default:
 		file, err = decodeFile(name, root)
 	}
 	if invisible == nil {

@@ -214,6 +214,9 @@ const maxVariants = 256
 
 // scanVariants looks for files that parameters name: conf/{model}.yaml.
 func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run *node) {
+	if pi.spec.GetSpace().GetSweep().GetWandb() != nil { // the program gets all parameters, in one way or another
+		command = append(slices.Clip(command), &node{text: "{" + sharding.AllParams + sharding.FormatMark + "argparse}"})
+	}
 	var program strings.Builder
 	if run != nil {
 		program.WriteString(run.text)

@@ -276,7 +276,7 @@ func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
 	for _, p := range sw.GetParams() {
 		written := sharding.WrittenName(p)
 		e := params[written]
-		if e == nil || c.used[p.GetName()] {
+		if e == nil || e.key.isLiteral || c.used[p.GetName()] {
 			continue
 		}
 		if _, ok := p.GetAxis().(*volleyv1.Param_Repeat); ok {
