@@ -57,6 +57,12 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 	CGO_ENABLED=0 $(GO) build -o .bench/peers ./bench/peers
 	.bench/peers $(PEERS)
 
+.PHONY: bench-search
+bench-search: build ## Compare the sampler tpe with Optuna's on test functions (SEARCH='--trials 50 --seeds 5')
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet optuna==5.1.0
+	.bench/venv/bin/python -B bench/search/compare.py $(SEARCH)
+
 .PHONY: bench-warm
 bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
