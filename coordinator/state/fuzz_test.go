@@ -66,6 +66,7 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(grown)
+	f.Add(adaptiveSeed(f, s.jobs.nextID))
 	f.Add(flowSeed(f, s.jobs.nextID))
 	f.Add(sharingSeed(f, s))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -135,6 +135,10 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		}}}
 	case "report":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: a.report(s)}}
+	case "drawpoints":
+		points, _ := a.get("points")
+		op := &journalv1.DrawPoints{Job: a.num(0), First: a.numOf("first", 0), Points: strings.Fields(points)}
+		return &journalv1.Entry{Op: &journalv1.Entry_DrawPoints{DrawPoints: op}}
 	case "addrecords":
 		return &journalv1.Entry{Op: &journalv1.Entry_AddRecords{AddRecords: a.addRecords(s)}}
 	case "schedule":
@@ -277,6 +281,7 @@ func (a args) hello(s *script) *volleyv1.Hello {
 	a.devices(h)
 	h.Machine, h.KnowsRecords = a.machine(), a.flag("records")
 	h.KnowsFormat8 = h.KnowsFormat8 || a.flag("grow")
+	h.KnowsFormat9 = h.KnowsFormat9 || a.flag("tpe")
 	for _, w := range a.pos {
 		v, ok := strings.CutPrefix(w, "held=")
 		if !ok {

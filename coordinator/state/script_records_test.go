@@ -33,6 +33,9 @@ func (a args) mapOfSubmit(op *journalv1.Submit) {
 		op.Spec.Space = mapSpace(1, 1, false)
 		op.Spec.Space.GetMap().Grow = &volleyv1.Grow{MaxRecords: most}
 	}
+	if a.flag("tpe") {
+		op.Spec.Space = adaptiveSpace(op.GetSize())
+	}
 	op.ReusedRecords = a.numOf("reused", 0)
 	if v, ok := a.get("seed"); ok {
 		task, done, _ := strings.Cut(v, ":")
