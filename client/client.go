@@ -1108,9 +1108,9 @@ func (c *Client) Histories(ctx context.Context, req *volleyv1.ListHistoriesReque
 
 // Best returns at most limit tasks of a job, the best by its metric, and the
 // number of tasks with a metric value. That is 0 if the coordinator is too old
-// to report it.
+// to report it. With metric.over, it returns the best task of each group.
 func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
-	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit})
+	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, OnePerScoreGroup: true})
 }
 
 // BestRecords is Best for the records of a map, by the values in their rows.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -109,7 +110,7 @@ func (p *jobPage) readSamples() (err error) {
 func (p *jobPage) readBest() (err error) {
 	switch {
 	case p.Job.GetBest() == nil:
-	case p.Job.GetCounts().GetSucceeded() <= maxTasksToRank:
+	case p.Job.GetCounts().GetSucceeded() <= maxTasksToRank, len(p.Job.GetMetric().GetOver()) > 0:
 		p.Best, _, err = p.client.Best(p.Context(), p.Job.GetId(), bestTasksShown)
 	default:
 		var d *volleyv1.JobDetail
@@ -118,6 +119,10 @@ func (p *jobPage) readBest() (err error) {
 	}
 	return err
 }
+
+func (p *jobPage) RankedBy() string { return score.Describe(p.Job.GetMetric()) }
+
+func (p *jobPage) RankedValue(task *volleyv1.Child) float64 { return score.RankedValue(task) }
 
 func (p *jobPage) IsWaiting() bool { return p.Why.GetTier() > volleyv1.WaitTier_WAIT_TIER_NONE }
 

@@ -69,6 +69,20 @@ func TestSweepRanks(t *testing.T) {
 	checkStatuses(u, http.MethodGet, http.StatusBadRequest, "jobs/"+named+"/sweep?goal=up")
 }
 
+func TestSweepRanksByScore(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "scorer")
+	job := "jobs/" + u.run(`run: echo loss={seed}; echo loss=20 {x}
+sweep: {sampler: zip, params: {x: [a, a, b, b], seed: [1, 9, 4, 3]}}
+metric: {name: loss, goal: min, pattern: 'loss=(\S+)', score: best, over: seed}`)
+	const heading, mean = "loss (best, mean over seed)", "<b>3.5</b>"
+	u.get(job, heading, mean)
+	got := findGroups(u.get(job+"/sweep", heading, mean, `id="curves"`), `id="trial-(\d+)`)
+	if got != "3 0" {
+		t.Errorf("the ranking is %q", got)
+	}
+}
+
 func TestRowsArePaged(t *testing.T) {
 	t.Parallel()
 	u := sharedCluster.signIn(t, pki.Submitter, "pager")

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/plot"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -49,6 +50,8 @@ type sweepTrial struct {
 	Params, Values []resultField
 	// Value is NaN for a task that has none, or has failed.
 	Value float64
+	// group is set while the job's metric ranks, and has metric.over. Value is then its mean.
+	group *volleyv1.ScoreGroup
 }
 
 // tier sorts tasks that ran to their end before those with an interim value, and those before the rest.
@@ -56,7 +59,7 @@ func (t *sweepTrial) tier() int {
 	switch {
 	case math.IsNaN(t.Value):
 		return 2
-	case t.State != "SUCCEEDED":
+	case t.State != "SUCCEEDED", t.group != nil && !t.group.GetComplete():
 		return 1
 	}
 	return 0
@@ -85,7 +88,7 @@ func (p *sweepPage) readTrials() error {
 	started := []volleyv1.JobState{running, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
 	err := p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started, Limit: maxSweepTasks + 1}, seen)
 	if err == nil && p.IsPartial && p.Job.GetBest() != nil {
-		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: maxRanked}, seen)
+		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: maxRanked, OnePerScoreGroup: true}, seen)
 	}
 	if n := p.Job.GetCounts().GetRunning(); err == nil && p.IsPartial && n > 0 {
 		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started[:1], Limit: min(n, maxRanked)}, seen)
@@ -101,8 +104,11 @@ func (p *sweepPage) addTrials(req *volleyv1.ListResultsRequest, seen map[uint64]
 			continue
 		}
 		seen[c.GetIndex()] = true
-		t := &sweepTrial{Index: c.GetIndex(), State: render.TaskState(c), Params: parseFields(c.GetParams())}
+		t := &sweepTrial{Index: c.GetIndex(), State: render.TaskState(c), Params: parseFields(c.GetParams()), group: c.GetScoreGroup()}
 		t.Values = slices.DeleteFunc(parseFields(c.GetOutput()), func(f resultField) bool { return math.IsNaN(f.Number) })
+		if !score.Of(p.Job.GetMetric()).IsLast() { // a last value must not stand in for a missing score
+			t.Values = slices.DeleteFunc(t.Values, func(f resultField) bool { return f.Name == p.Job.GetMetric().GetName() })
+		}
 		if c.Metric != nil {
 			t.Values = slices.Insert(t.Values, 0, resultField{Name: p.Job.GetMetric().GetName(), Text: render.Number(c.GetMetric()), Number: c.GetMetric()})
 		}
@@ -122,6 +128,14 @@ func rateMetric(name string) int {
 		return 2
 	}
 	return 1
+}
+
+// RankedBy is the heading of RankedValues.
+func (p *sweepPage) RankedBy() string {
+	if p.Metric == p.Job.GetMetric().GetName() {
+		return score.Describe(p.Job.GetMetric())
+	}
+	return p.Metric
 }
 
 // RankedValues has a text for each of Ranking.
@@ -161,7 +175,16 @@ func (p *sweepPage) rankTrials() {
 		if t.State == "FAILED" {
 			t.Value = math.NaN()
 		}
+		if p.Metric != p.Job.GetMetric().GetName() || t.group.GetScored() == 0 || math.IsNaN(t.Value) {
+			t.group = nil
+		} else {
+			t.Value = t.group.GetMean()
+		}
 	}
+	// Its best task stands for a group, beside those that still run.
+	p.Trials = slices.DeleteFunc(p.Trials, func(t *sweepTrial) bool {
+		return t.group != nil && t.group.GetBestIndex() != t.Index && t.State != "RUNNING"
+	})
 	slices.SortFunc(p.Trials, func(a, b *sweepTrial) int {
 		byValue := cmp.Compare(a.Value, b.Value)
 		if p.Goal == "max" {
@@ -174,7 +197,7 @@ func (p *sweepPage) rankTrials() {
 			t.Rank, p.Ranking = i+1, append(p.Ranking, t)
 		}
 	}
-	if len(p.Params) > maxFieldColumns {
+	if len(p.Params) > maxFieldColumns && len(p.Trials) > 0 {
 		p.Params = slices.DeleteFunc(p.Params, p.isConstant)
 		p.Params = p.Params[:min(len(p.Params), maxFieldColumns)]
 	}
@@ -221,7 +244,7 @@ func (p *sweepPage) drawCharts() error {
 // readCurves returns, by index, those of all tasks of a small sweep, or else of the best and some that run.
 func (p *sweepPage) readCurves() (map[uint64][]plot.Point, error) {
 	requests := []*volleyv1.ListHistoriesRequest{{JobId: p.Job.GetId(), Limit: maxCurves}}
-	if len(p.Trials) > maxCurves {
+	if len(p.Trials) > maxCurves || len(p.Job.GetMetric().GetOver()) > 0 {
 		requests[0].RunningOnly, requests[0].Limit = true, maxCurves-maxRanked
 		for _, t := range p.Ranking {
 			requests = append(requests, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(p.Job, t.Index).String()})

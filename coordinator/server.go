@@ -270,6 +270,10 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		engine: s.engine, peers: s.peers, gossip: s.gossip, log: c.Logger, outputs: s.api.Outputs, store: blobs,
 		version: c.Version, started: started, tls: c.TLS, audit: c.Audit,
 	}
+	results := jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil)
+	s.dispatch.SetReportScorer(func(ctx context.Context, r *volleyv1.Report) error {
+		return jobresults.ScoreResumed(ctx, results, c.Logger, r)
+	})
 	s.dispatch.Bind(s.engine)
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
@@ -315,7 +319,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	s.running.Go(func() { packer.run(run) })
 	s.running.Go(func() { saveEventsLoop(run, s.engine, e.Events, c.Logger) })
-	judge := &earlystop.Judge{Engine: s.engine, Outputs: jobresults.NewOutputStore(s.engine, s.api.Blobs, blobs, nil), Live: s.dispatch.Histories(), Log: c.Logger}
+	judge := &earlystop.Judge{Engine: s.engine, Outputs: results, Live: s.dispatch.Histories(), Log: c.Logger}
 	s.running.Go(func() { judge.Run(run) })
 	s.api.TaskUsage().Path = filepath.Join(c.DataDir, taskusage.FileName)
 	s.running.Go(func() {

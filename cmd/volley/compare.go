@@ -97,7 +97,7 @@ func loadForComparison(ctx context.Context, a *app, s *session, name string, o q
 		return nil, nil, err
 	}
 	rows := s.Results(ctx, &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks})
-	t, err := o.loadTable(a, rows, kind, d.Job.GetMetric())
+	t, err := o.loadTable(a, query.WithScores(rows, d.Job.GetMetric()), kind, d.Job.GetMetric())
 	if err != nil {
 		return nil, nil, fmt.Errorf("job %s: %w", d.Job.Id, err)
 	}

@@ -192,8 +192,9 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	if r.RanksRecords = job.GetMetric().GetName() != "" && job.GetBest() == nil && hasRows(ctx, s, job); r.RanksRecords {
 		r.Top, r.Ranked, _ = s.BestRecords(ctx, job.Id, most)
 	}
-	if job.GetMetric().GetName() != "" && (job.GetBest() != nil || job.GetCounts().GetStopped() > 0) {
+	if job.GetMetric().GetName() != "" && (job.GetBest() != nil || job.GetCounts().GetStopped() > 0 || len(job.GetMetric().GetOver()) > 0) {
 		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // a partial ranking is still shown
+		r.ScoreNote = progress.ReadScoreNote(ctx, s.Client, job, spec)
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() == nil && len(r.Top) == 0 && job.GetCounts().GetSucceeded() > 0 {
 		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -110,7 +111,7 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		return printList(a, format, "outputs", outputListing(!o.list), render.Slice(rows))
 	}
 	for _, result := range results[:min(o.best, uint64(len(results)))] {
-		a.printf("index %d: %s %s  %s\n", result.GetIndex(), render.Clean(job.GetMetric().GetName()), render.Number(result.GetMetric()), render.Params(result.GetParams()))
+		a.printf("index %d: %s %s  %s\n", result.GetIndex(), render.Clean(score.Describe(job.GetMetric())), render.Number(score.RankedValue(result)), render.Params(result.GetParams()))
 	}
 	a.printf("%s (%s) written to %s", render.Plural(copied.Files, "file"), render.Bytes(copied.Bytes),
 		render.Clean(cmp.Or(selection.Folder, selection.Job.GetSpec().GetOutputs().GetTo())))
@@ -162,7 +163,7 @@ func resultsWhere(a *app, d *volleyv1.JobDetail, rows download.Results, where st
 		kind = export.Records
 	}
 	return func(yield func(*volleyv1.Child, error) bool) {
-		t, err := query.Load(rows, kind, d.GetJob().GetMetric())
+		t, err := query.Load(query.WithScores(rows, d.GetJob().GetMetric()), kind, d.GetJob().GetMetric())
 		if err == nil {
 			defer t.Close()
 			err = applyWhere(a, t, where)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/outfile"
+	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -181,7 +182,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		if needsTable {
 			req.Limit = 0
 		}
-		rows := s.Results(ctx, req)
+		rows := query.WithScores(s.Results(ctx, req), d.Job.GetMetric())
 		if d.Job.Flow {
 			rows = firstN(stepResults(ctx, s, req), int(req.Limit), nil)
 		}

@@ -102,7 +102,7 @@ func addCurves(ctx context.Context, s *session, job *volleyv1.Job, sweep plot.Sw
 				return err
 			}
 			for _, series := range h.GetSeries() {
-				if series.GetName() == sweep.Metric {
+				if series.GetName() == sweep.Metric || series.GetName()+query.ScoreSuffix == sweep.Metric {
 					sweep.Trials[i].Curve = curveOf(series)
 				}
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -74,7 +75,11 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 				return request.ToStatus(fmt.Errorf("task %d: %w", out.Task.GetIndex(), err))
 			}
 			for _, series := range h.Series() {
-				out.Series = append(out.Series, metrichistory.Sample(series, int(req.GetMaxValues())))
+				if !req.GetOnlyBestAndLast() {
+					out.Series = append(out.Series, metrichistory.Sample(series, int(req.GetMaxValues())))
+				} else if series == h.MainSeries() {
+					out.Series = append(out.Series, score.Of(spec.GetMetric()).BestAndLast(series))
+				}
 			}
 			if len(out.Series) == 0 {
 				continue

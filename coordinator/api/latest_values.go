@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -18,12 +19,13 @@ type latestValues struct {
 	workers Workers
 	live    *livehistory.Store
 	metric  string
+	rule    score.Rule
 	pattern *metrichistory.Pattern // nil: the job has none
 }
 
 func newLatestValues(workers Workers, live *livehistory.Store, m *volleyv1.Metric) latestValues {
 	pattern, _ := metrichistory.CompilePattern(m) // it fails only if there is none
-	return latestValues{workers, live, m.GetName(), pattern}
+	return latestValues{workers, live, m.GetName(), score.Of(m), pattern}
 }
 
 func (v latestValues) fill(c *volleyv1.Child, t leasedTask) {
@@ -48,7 +50,10 @@ func (v latestValues) fill(c *volleyv1.Child, t leasedTask) {
 		text, _ := json.Marshal(all)
 		c.Output = string(text)
 		if s := h.MainSeries(); s != nil {
-			c.Metric = lastFinite(s)
+			c.Metric = new(v.rule.OfValues(s.GetValues()))
+			if math.IsNaN(*c.Metric) {
+				c.Metric = nil
+			}
 		}
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -132,6 +133,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	}
 	next := r.read
 	if req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC {
+		r.onePerGroup = req.GetOnePerScoreGroup()
 		if next, err = r.ranked(ctx, left); err != nil {
 			return err
 		}
@@ -166,7 +168,7 @@ func (l *resultLister) newReader(ctx context.Context, need request.Access, id st
 		}
 		id = request.FormatID(job)
 	}
-	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
+	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0, groups: scoreGroups{}}
 	for _, st := range states {
 		switch st {
 		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
@@ -210,6 +212,9 @@ type rowReader struct {
 	more   bool
 	// valued is the number of tasks with a metric value, when sorting by metric.
 	valued uint64
+	// groups stays empty without metric.over. onePerGroup is ListResultsRequest.one_per_score_group.
+	groups      scoreGroups
+	onePerGroup bool
 }
 
 // read returns up to limit matching tasks. It may return none although more
@@ -229,6 +234,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
 				c := st.Task(j, r.next)
+				c.ScoreGroup = r.groups.groupOf(j, c.GetIndex())
 				size += len(c.GetOutput()) + stored.Add(j, c)
 				out = append(out, c)
 			}
@@ -287,6 +293,7 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < jobresults.RowBytes {
 				c := st.Task(j, best[0].Index)
+				c.ScoreGroup = r.groups.groupOf(j, c.GetIndex())
 				best = best[1:]
 				// After a concurrent rerun the task is no longer ranked.
 				if c.Metric != nil && c.GetState() == succeeded {
@@ -327,6 +334,9 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 			}
 			return cmp.Or(sign*cmp.Compare(a.Value, b.Value), cmp.Compare(a.Index, b.Index))
 		})
+		if len(r.groups) > 0 {
+			best = r.groups.sortByGroup(best, score.Of(r.points.Spec.GetMetric()), r.onePerGroup)
+		}
 		best = best[:min(uint64(len(best)), limit)]
 	}
 	for part := range slices.Chunk(blocks, jobresults.BlocksPerView) {
@@ -334,6 +344,9 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)
+			}
+			for _, task := range best[before:] {
+				r.groups.groupOf(j, task.Index)
 			}
 			r.valued += uint64(len(best) - before)
 		}); err != nil {

@@ -228,6 +228,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err := checkSharedPath(ctx, s.engine, s.workers, spec); err != nil {
 		return nil, err
 	}
+	if spec.NextInScoreGroup, err = jobspec.FindScoreGroups(spec); err != nil {
+		return nil, err
+	}
 	op := &journalv1.Submit{
 		Spec: spec, Size: p.Size(), Array: spec.GetSpace() != nil || spec.GetFlow() != nil, User: who.User,
 		MultiNodeSweep: sharding.IsMultiNodeSweep(spec),

@@ -54,6 +54,8 @@ type Dispatcher struct {
 	engine Engine
 	// redirect returns the status that names the leader; may be nil.
 	redirect func() error
+	// scoreReport may change a report before it is journaled; may be nil.
+	scoreReport func(context.Context, *volleyv1.Report) error
 
 	mu sync.Mutex
 	// pending has the sessions whose Hello the engine has not released yet.
@@ -127,6 +129,12 @@ func (d *Dispatcher) Histories() *livehistory.Store { return d.histories }
 // SetRedirect sets the source of the status that names the leader, which
 // workers get while this coordinator is not the leader. Call it before Bind.
 func (d *Dispatcher) SetRedirect(f func() error) { d.redirect = f }
+
+// SetReportScorer sets what corrects the scores in a report before it is journaled. Its error ends the session, and
+// the worker repeats the report. Call it before Bind.
+func (d *Dispatcher) SetReportScorer(f func(context.Context, *volleyv1.Report) error) {
+	d.scoreReport = f
+}
 
 // SetSecrets sets the keeper that decrypts the secrets of jobs for workers.
 // Call it before Bind.

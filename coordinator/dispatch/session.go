@@ -277,6 +277,11 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	}
 	if m.GetReport() != nil {
 		r := s.d.malformed.replace(s.hello.GetName(), m.GetReport())
+		if s.d.scoreReport != nil {
+			if err := s.d.scoreReport(ctx, r); err != nil {
+				return s.d.unavailable(err)
+			}
+		}
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 			NodeId: node, Epoch: epoch, Session: s.number, Report: r,
 		}}}, nil) // acknowledged by an effect; if rejected, a newer session repeats it

@@ -51,6 +51,7 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 	}
 	if s.Best > 0 {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
+		req.OnePerScoreGroup = s.Where == nil
 	}
 	if s.Where == nil {
 		req.Limit = s.Best
@@ -60,6 +61,7 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 	if s.Where != nil {
 		rows = s.Where(rows)
 	}
+	var lastGroup *volleyv1.ScoreGroup
 	for row, err := range rows {
 		if err != nil {
 			return nil, err
@@ -67,11 +69,15 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 		if s.Index != nil && row.GetIndex() < *s.Index {
 			continue
 		}
+		if s.Best > 0 && lastGroup != nil && lastGroup.GetFirst() == row.GetScoreGroup().GetFirst() {
+			continue // a group has one place in the ranking
+		}
+		lastGroup = row.GetScoreGroup()
 		seen++
 		if s.Index != nil && row.GetIndex() > *s.Index || s.Best > 0 && seen > s.Best {
 			break
 		}
-		result := &volleyv1.Child{Index: row.GetIndex(), Params: row.GetParams(), Metric: row.Metric}
+		result := &volleyv1.Child{Index: row.GetIndex(), Params: row.GetParams(), Metric: row.Metric, ScoreGroup: row.ScoreGroup}
 		for _, f := range row.GetFiles() {
 			if f.Destination, err = s.destinationOf(row.GetIndex(), f); err != nil {
 				return nil, err

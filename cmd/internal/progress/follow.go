@@ -228,9 +228,7 @@ func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time
 		d, err := f.Client.Describe(ctx, false, client.ChildRef(job, job.Best.Index).String())
 		if err == nil && len(d) == 1 && d[0].Child != nil {
 			f.best = d[0].Child
-			if f.best.Metric == nil {
-				f.best.Metric = &job.Best.Value
-			}
+			f.best.Metric = &job.Best.Value // with metric.over, the mean of its group
 		}
 	}
 	if restarted {

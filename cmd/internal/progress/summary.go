@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -51,6 +52,8 @@ type Report struct {
 	Remarks []*volleyv1.FailureGroup
 	// Top are the best tasks by the job's metric, best first.
 	Top []*volleyv1.Child
+	// ScoreNote follows the ranking: see ReadScoreNote.
+	ScoreNote string
 	// Ranked is the number of tasks with a value of the metric, or 0 if unknown.
 	Ranked uint64
 	// Reported lists the metrics that tasks did report, if none reported the job's metric.
@@ -390,10 +393,14 @@ func Ranking(w io.Writer, r Report) error {
 		}
 		points[i], _ = v.(render.Object)
 		for _, f := range points[i] {
-			if !slices.Contains(names, f.Name) {
+			if !slices.Contains(names, f.Name) && !slices.Contains(m.GetOver(), f.Name) {
 				names = append(names, f.Name)
 			}
 		}
+	}
+	isGrouped := r.Top[0].GetScoreGroup() != nil
+	if isGrouped {
+		t.Header, t.Right = append(t.Header, "STDDEV", "TASKS"), append(t.Right, true, true)
 	}
 	for _, n := range names {
 		if n == m.Name { // prefixed as in `volley results`
@@ -402,15 +409,18 @@ func Ranking(w io.Writer, r Report) error {
 		t.Header = append(t.Header, render.Clean(n))
 		t.Right = append(t.Right, true)
 	}
-	if r.Top[len(r.Top)-1].GetStopped() != nil { // they come last
+	if slices.ContainsFunc(r.Top, func(c *volleyv1.Child) bool { return c.GetStopped() != nil }) {
 		t.Header, t.Right = append(t.Header, "STOPPED"), append(t.Right, false)
 	}
 	for i, c := range r.Top {
 		value := ""
 		if c.Metric != nil {
-			value = render.Number(*c.Metric)
+			value = render.Number(score.RankedValue(c))
 		}
 		row := []string{strconv.Itoa(i + 1), strconv.FormatUint(c.Index, 10), value}
+		if isGrouped {
+			row = append(row, groupCells(c.GetScoreGroup())...)
+		}
 		for _, n := range names {
 			v, ok := points[i].Get(n)
 			if !ok {
@@ -426,7 +436,7 @@ func Ranking(w io.Writer, r Report) error {
 			t.Paint(2, r.Style.Green)
 		}
 	}
-	if _, err := fmt.Fprintf(w, "\nranked by %s, %s\n", render.Clean(m.Name), order); err != nil {
+	if _, err := fmt.Fprintf(w, "\nranked by %s, %s\n", render.Clean(score.Describe(m)), order); err != nil {
 		return err
 	}
 	if err := t.Write(w); err != nil {
@@ -439,7 +449,11 @@ func Ranking(w io.Writer, r Report) error {
 // rankingFooter reports what the ranking omits: the lower ranks, and tasks without a value.
 func rankingFooter(r Report) string {
 	var text string
-	if more := int64(r.Ranked) - int64(len(r.Top)); more > 0 {
+	more := int64(r.Ranked)
+	for _, c := range r.Top {
+		more -= int64(max(c.GetScoreGroup().GetScored(), 1))
+	}
+	if more > 0 {
 		text = fmt.Sprintf("and %s more: volley results %s --sort metric\n", render.Count(more), r.Job.Id)
 	}
 	// In a multi-node job one rank reports for all.
@@ -450,7 +464,24 @@ func rankingFooter(r Report) string {
 	if none := int64(succeeded) - int64(r.Ranked); none > 0 && r.Ranked > 0 && !r.Job.GetMultiNode() {
 		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, noun), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
 	}
+	if r.ScoreNote != "" {
+		text += r.Style.Yellow(render.Clean(r.ScoreNote)) + "\n"
+	}
 	return text
+}
+
+// groupCells returns the columns STDDEV and TASKS of a ranking.
+func groupCells(g *volleyv1.ScoreGroup) []string {
+	stddev, tasks := "-", render.Count(uint64(g.GetTasks()))
+	if g.GetScored() > 1 {
+		stddev = strconv.FormatFloat(g.GetStddev(), 'g', 3, 64)
+	}
+	if g.GetScored() < g.GetTasks() {
+		tasks = render.Count(uint64(g.GetScored())) + " of " + tasks
+	} else if !g.GetComplete() {
+		tasks += ", stopped"
+	}
+	return []string{stddev, tasks}
 }
 
 // IsDefaultReason reports whether a status reason adds nothing to the exit code.

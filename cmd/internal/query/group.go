@@ -72,7 +72,8 @@ func GroupBy(t *Table, names []string) (*Table, error) {
 		by = append(by, c)
 	}
 	measured := slices.DeleteFunc(t.reportedColumns(), func(c *Column) bool {
-		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.reportedColumn(c.Name()) != c
+		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.reportedColumn(c.Name()) != c ||
+			len(t.metric.GetOver()) > 0 && c.Name() == t.metric.GetName()+groupScoreSuffix
 		return c != t.Metric() && (!c.isMeasurement() || isRepeated || slices.Contains(by, c))
 	})
 	if len(measured) > maxMeasurements {

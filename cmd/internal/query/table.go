@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -162,10 +163,13 @@ func (t *Table) reportedColumns() []*Column {
 	return list
 }
 
-// Metric returns the column of the job's metric; nil: there is none.
+// Metric returns the column of the job's metric, or of its score if the rows have that; nil: there is none.
 func (t *Table) Metric() *Column {
 	if t.metric == nil {
 		return nil
+	}
+	if !score.Of(t.metric).IsLast() {
+		return cmp.Or(t.reportedColumn(t.metric.GetName()+ScoreSuffix), t.reportedColumn(t.metric.GetName()))
 	}
 	return t.reportedColumn(t.metric.GetName())
 }
@@ -277,8 +281,12 @@ func (t *Table) Sort(keys ...string) error {
 		}
 		list := make([]sortedRow, t.Len())
 		if err := t.visitRows(func(i int, r Row) {
-			list[i] = newSortedRow(t.places[i], i, r.Cell(column))
-			if key == MetricName && !r.IsComplete() {
+			cell, isComplete := r.Cell(column), r.IsComplete()
+			if strings.TrimPrefix(key, "-") == MetricName && r.GetScoreGroup() != nil && cell != "" {
+				cell, isComplete = groupScoreCell(r.GetScoreGroup()), r.GetScoreGroup().GetComplete()
+			}
+			list[i] = newSortedRow(t.places[i], i, cell)
+			if key == MetricName && !isComplete {
 				list[i].class = max(list[i].class, unfinishedClass)
 			}
 		}); err != nil {

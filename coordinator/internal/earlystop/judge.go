@@ -4,6 +4,7 @@ package earlystop
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -42,13 +43,16 @@ type judgedJob struct {
 	table *stoprule.Table
 	// ended has the ended tasks that are in the table.
 	ended sharding.Set
+	// leases has, by index, those of the running tasks that are in the table.
+	leases map[uint64]uint64
+	// lastEnd is Job.Stopped when the table was made. It changes before a rerun.
+	lastEnd int64
 }
 
 // task is one whose values go into the table of its job.
 type task struct {
-	table    *stoprule.Table
+	job      *judgedJob
 	index    uint64
-	lease    uint64 // 0: it has ended
 	history  jobresults.HistorySource
 	finished bool // it has run to its end and succeeded
 }
@@ -65,7 +69,11 @@ func (g *Judge) Run(ctx context.Context) {
 			g.forgetEnded(ctx)
 		case <-g.Live.RungReached:
 			if err := g.judgeAll(ctx, g.Live.TakeAtRung()); err != nil && ctx.Err() == nil {
-				g.Log.Debug("cannot stop tasks early; the next leader compares them again", "error", err)
+				level := slog.LevelWarn
+				if errors.Is(err, engine.ErrNotLeader) { // the next leader compares them at once
+					level = slog.LevelDebug
+				}
+				g.Log.Log(ctx, level, "cannot stop tasks early; they are compared again at their next rung", "error", err)
 				g.jobs = map[uint64]*judgedJob{}
 			}
 			_ = clock.Sleep(ctx, pause)
@@ -87,17 +95,19 @@ func (g *Judge) judgeAll(ctx context.Context, keys []livehistory.Key) error {
 			g.Log.Warn("a stop rule leaves a task out", "index", t.index, "error", err)
 			continue
 		}
-		if reached := t.table.Record(t.index, h.MainSeries()); reached && t.lease != 0 {
-			atRung = append(atRung, t)
+		for _, index := range t.job.table.Record(t.index, h.MainSeries()) {
+			if t.job.leases[index] != 0 {
+				atRung = append(atRung, task{job: t.job, index: index})
+			}
 		}
 		if t.finished {
-			t.table.NoteFinished(t.index)
+			t.job.table.NoteFinished(t.index)
 		}
 	}
 	var stops []engine.Command
 	for _, t := range atRung {
-		if comparison := t.table.Judge(t.index); comparison != nil {
-			op := &journalv1.StopEarly{LeaseId: t.lease, Index: t.index, Comparison: comparison}
+		if comparison := t.job.table.Judge(t.index); comparison != nil {
+			op := &journalv1.StopEarly{LeaseId: t.job.leases[t.index], Index: t.index, Comparison: comparison}
 			stops = append(stops, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_StopEarly{StopEarly: op}}})
 		}
 	}
@@ -125,15 +135,16 @@ func (g *Judge) tasksToRecord(st *state.State, keys []livehistory.Key) (tasks []
 			seen[j.ID] = true
 			tasks = g.appendEnded(tasks, st, j)
 		}
-		tasks = append(tasks, task{g.jobs[j.ID].table, key.Index, l.ID, jobresults.HistorySourceOf(st, j, key.Index, l), false})
+		g.jobs[j.ID].leases[key.Index] = l.ID
+		tasks = append(tasks, task{g.jobs[j.ID], key.Index, jobresults.HistorySourceOf(st, j, key.Index, l), false})
 	}
 	return tasks
 }
 
 func (g *Judge) appendEnded(tasks []task, st *state.State, j *state.Job) []task {
 	job, counts := g.jobs[j.ID], j.Counts()
-	if job == nil || job.ended.Len() > counts.GetSucceeded()+counts.GetFailed() { // or it was rerun
-		job = &judgedJob{table: stoprule.NewTable(stoprule.Of(j.Spec))}
+	if job == nil || job.lastEnd != j.Stopped || job.ended.Len() > counts.GetSucceeded()+counts.GetFailed() { // or it was rerun
+		job = &judgedJob{table: stoprule.NewTable(j.Spec), leases: map[uint64]uint64{}, lastEnd: j.Stopped}
 		g.jobs[j.ID] = job
 	}
 	var ended sharding.Set
@@ -146,7 +157,8 @@ func (g *Judge) appendEnded(tasks []task, st *state.State, j *state.Job) []task 
 	job.ended.Union(&ended)
 	for i := range ended.All() {
 		finished := j.TaskState(st, i) == volleyv1.JobState_JOB_STATE_SUCCEEDED && state.EarlyStopOf(j, i) == nil
-		tasks = append(tasks, task{job.table, i, 0, jobresults.HistorySourceOf(st, j, i, nil), finished})
+		delete(job.leases, i)
+		tasks = append(tasks, task{job, i, jobresults.HistorySourceOf(st, j, i, nil), finished})
 	}
 	return tasks
 }

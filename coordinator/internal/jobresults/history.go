@@ -30,6 +30,11 @@ func HistorySourceOf(st *state.State, j *state.Job, index uint64, l *state.Lease
 	return src
 }
 
+// RecordedHistory is the source of these parts, with any metric as the main one.
+func RecordedHistory(metric string, parts []state.HistoryPart) HistorySource {
+	return HistorySource{metric: metric, recorded: parts}
+}
+
 // Read joins the histories of the task's attempts.
 func (src HistorySource) Read(ctx context.Context, files *OutputReader, live *livehistory.Store) (*metrichistory.History, error) {
 	parts := src.recorded

@@ -10,6 +10,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/job/score"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // NoMetric is the error for a request to sort a job that has no metric.
@@ -33,4 +35,15 @@ func MetricOf(output []byte, name string) float64 {
 		return math.NaN()
 	}
 	return v
+}
+
+// ScoreOf returns the score of a task with these reported results and this history of the metric, or NaN.
+func ScoreOf(metric *volleyv1.Metric, output []byte, history *volleyv1.MetricSeries) float64 {
+	rule, name := score.Of(metric), metric.GetName()
+	result := MetricOf(output, name)
+	key := name[strings.LastIndexByte(name, '.')+1:]
+	if math.IsNaN(result) && !bytes.Contains(output, []byte(`"`+key+`"`)) { // as after a resume with nothing left to train
+		return rule.OfValues(history.GetValues())
+	}
+	return rule.OfTask(history, result)
 }

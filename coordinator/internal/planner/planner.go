@@ -84,7 +84,7 @@ func (pl *Planner) AddReuse(ctx context.Context, op *journalv1.Submit, p *points
 	}
 	out.records = nil
 	freeMemoryIfLarge(points.DataOf(spec))
-	if err := recomputeReusedMetrics(ctx, pl.engine, pl.outputs, spec.GetMetric().GetName(), op.Reuse); err != nil {
+	if err := recomputeReusedMetrics(ctx, pl.engine, pl.outputs, spec.GetMetric(), op.Reuse); err != nil {
 		return err
 	}
 	if c := spec.GetCheckpoint(); c != nil {

@@ -24,7 +24,12 @@ const (
 	MaxStep = 1e15
 	// NoStep stands for the step after a metric's last.
 	NoStep = math.MaxUint64
+	// KeptLast is how many of the last values thinning leaves alone, so that their mean is exact.
+	KeptLast = 100
 
+	// keptExtremes is how many of the latest new lows, and of the latest new highs, thinning keeps. The last is the
+	// best value; another takes its place when a task goes back to a checkpoint.
+	keptExtremes = 32
 	// thinnedValues leaves room, so that a series is not thinned with every value.
 	thinnedValues = 800
 	// earlyBits: thinning keeps at least 2^earlyBits values in each doubling of the step. Curves change fastest
@@ -190,19 +195,38 @@ func (s *series) add(step uint64, value float64) {
 	}
 }
 
-// thin keeps the last value, and the first in each range of 2^width steps, for the least width that leaves room.
+// thin keeps the values that scores need, and the first in each range of 2^width steps, for the least width that
+// leaves room.
 func (s *series) thin() {
-	for width := 1; len(s.Steps) > thinnedValues; width++ {
-		kept := 1
+	for width := 1; len(s.Steps) > thinnedValues && width <= bits.Len64(MaxStep); width++ {
+		kept, isExtreme := 1, markExtremes(s.Values)
 		for i := 1; i < len(s.Steps); i++ {
 			shift := min(width, max(bits.Len64(s.Steps[i])-1-earlyBits, 0))
-			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i == len(s.Steps)-1 {
+			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i >= len(s.Steps)-KeptLast || isExtreme[i] {
 				s.Steps[kept], s.Values[kept] = s.Steps[i], s.Values[i]
 				kept++
 			}
 		}
 		s.Steps, s.Values = s.Steps[:kept], s.Values[:kept]
 	}
+}
+
+// markExtremes marks lows and highs alike, because a job that reuses the result may have another metric or goal.
+func markExtremes(values []float64) []bool {
+	marked := make([]bool, len(values))
+	for _, sign := range []float64{1, -1} {
+		var found []int
+		lowest := math.Inf(1)
+		for i, v := range values {
+			if sign*v < lowest && !math.IsInf(v, 0) {
+				found, lowest = append(found, i), sign*v
+			}
+		}
+		for _, i := range found[max(len(found)-keptExtremes, 0):] {
+			marked[i] = true
+		}
+	}
+	return marked
 }
 
 // Encode returns series as a volleyv1.MetricHistory; nil if there are none.

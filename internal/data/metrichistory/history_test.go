@@ -94,6 +94,8 @@ func TestScanner(t *testing.T) {
 		{plain, "loss=1 " + strings.Repeat("x", maxLine) + "\nloss=2\n", "loss[1] [2]", ""},
 		{plain, "loss=tensor(0.5,\b\b\bloss=np.float64(0.2)", "loss[1 2] [0.5 0.2]", ""},
 		{`Epoch (?P<step>\d+)|loss=(\S+)|acc=(?P<acc>\S+)`, "Epoch 10\nacc=1 loss=2 loss=7\nEpoch 20\nloss=3\n", "loss[10 20] [2 3] acc[10] [1]", ""},
+		{`loss=([0-9.]+)`, "loss=0.5\nloss=NaN\nloss=1.2e+30\nloss=3e-05\nloss=-inf\nloss=infonce nan\n", "loss[1 2 3 4 5] [0.5 NaN 1.2e+30 3e-05 NaN]", ""},
+		{`(?i)^Epoch (?P<step>\d+)|loss.*?(\d\.\d+)$`, "epoch 1 loss from inf to 0.5\nepoch 2 loss nan\n", "loss[1 2] [0.5 NaN]", ""},
 		{stepped, "0 loss=3\n5 loss=2\n5 loss=1 acc=90%\n", "loss[0 5] [3 1] acc[5] [90]", ""},
 		{stepped, "1 loss=3\n2 loss=2\n1 loss=1\n", "loss[1] [1]", "went back"},
 		{stepped, "0.5 loss=3\nx loss=2\n-1 loss=1\n", "", "whole number"},

@@ -33,6 +33,8 @@ var (
 // Pattern is a compiled volleyv1.Metric.pattern.
 type Pattern struct {
 	re *regexp.Regexp
+	// notFinite is re with groups that match NaN and infinity too. It only fills the groups that re leaves empty.
+	notFinite *regexp.Regexp
 	// names has the metric of each group, or stepGroup; empty: the group is not read.
 	names []string
 }
@@ -60,7 +62,7 @@ func CompilePattern(m *volleyv1.Metric) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Pattern{re, slices.Clone(re.SubexpNames()[1:])}
+	p := &Pattern{names: slices.Clone(re.SubexpNames()[1:])}
 	switch unnamed := slices.Index(p.names, ""); {
 	case m.GetName() == stepGroup:
 		return nil, errors.New(`"step" is the name of the step: give the metric another`)
@@ -74,6 +76,7 @@ func CompilePattern(m *volleyv1.Metric) (*Pattern, error) {
 	default:
 		p.names[unnamed] = m.GetName()
 	}
+	p.re, p.notFinite = widenValueGroups(re, p.names, withExponent), widenValueGroups(re, p.names, orNotFinite)
 	return p, nil
 }
 
@@ -131,6 +134,9 @@ func (s *Scanner) EndLine() {
 		line = terminalCodes.ReplaceAllString(line, "")
 	}
 	matches := s.Pattern.re.FindAllStringSubmatch(line, -1)
+	if mayHaveNotFinite(line) {
+		matches = append(matches, s.Pattern.notFinite.FindAllStringSubmatch(line, -1)...)
+	}
 	if matches == nil {
 		return
 	}

@@ -264,6 +264,14 @@ var metricFields = []field[*volleyv1.Metric]{
 		key: "pattern", typ: "regular expression", doc: "Finds the number in the lines that a task prints: see docs/steering.md.", example: `pattern: 'val_loss=(\S+)'`,
 		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) { m.Pattern, _ = d.text(n, path) },
 	},
+	{
+		key: "score", typ: "last | best | mean of last N", def: "last", example: "score: best", read: readScore,
+		doc: "Which of a task's values ranks it, also for `stop`. N is at most 100. A new score runs nothing again.",
+	},
+	{
+		key: "over", typ: "parameter | list", example: "over: seed", read: readMetricOver,
+		doc: "Points that differ only in these parameters rank together, by their mean score.",
+	},
 }
 
 var (

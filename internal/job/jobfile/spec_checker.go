@@ -29,6 +29,7 @@ func (c *specChecker) check() {
 	c.checkVariablesUnique("env", "passEnv", "secrets")
 	c.checkCheckpoint()
 	c.checkPatternAndStop()
+	checkScore(c.report, c.spec, c.root)
 	c.checkServe()
 	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && c.root.entry("image") == nil && !c.hasUnknownKeys {
 		c.errorf(c.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")

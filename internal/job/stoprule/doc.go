@@ -6,4 +6,7 @@
 // and compared with those of the tasks that came before; nobody waits. ASHA is the stopping variant of asynchronous
 // successive halving. The rungs of the median rule lie a tenth apart, so that the cost of a task grows with the
 // logarithm of its steps.
+//
+// What is recorded is the job's score (package score) of the values so far. With metric.over it is the mean of a group,
+// which reaches a rung with the last of its tasks.
 package stoprule

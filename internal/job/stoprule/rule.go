@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -21,7 +22,8 @@ const (
 	MaxFactor = 100
 )
 
-// Rule is the `stop` of a job, with its defaults. Equal rules decide alike. The zero Rule is that of a job without.
+// Rule is the `stop` of a job, with its defaults. Stopped tasks are reused under an equal Rule, also with another
+// score. The zero Rule is that of a job without.
 type Rule struct {
 	method           volleyv1.StopMethod
 	metric           string
@@ -101,51 +103,96 @@ func (r Rule) value(cost float64) float64 {
 	return r.sign * cost
 }
 
-// Table has the values of one job's tasks at its rungs. It is not safe for concurrent use.
+// Table has the scores of one job's tasks at its rungs. With metric.over it compares groups of tasks; otherwise each
+// task is a group. It is not safe for concurrent use.
 type Table struct {
 	rule   Rule
+	score  score.Rule
+	groups score.Groups
 	rungs  []uint64
 	values [][]rungValue // of each rung, by ascending cost
 	// finalSteps are those at which tasks have finished.
 	finalSteps map[uint64]bool
 	tasks      map[uint64]position
+	// gathering has the rungs that only some tasks of a group have reached.
+	gathering map[groupRung]groupValue
 }
 
-// rungValue is a task's first value at or after a rung.
+// rungValue is the score up to the first value at or after a rung.
 type rungValue struct {
 	step uint64
 	cost float64
 }
 
+type groupRung struct {
+	firstTask uint64
+	rung      int
+}
+
+// groupValue has the means of a group at a rung, once all its tasks are in it.
+type groupValue struct {
+	rungValue
+	bestCost float64 // up to step
+	rung     int
+	tasks    int
+}
+
 // position is where a task stands.
 type position struct {
-	rungs    int    // how many it has reached
-	step     uint64 // of its value at the last of them
-	cost     float64
-	bestCost float64 // up to step
+	rungs    int // how many it has reached
 	lastStep uint64
+	// group is of the last rung that its whole group has reached; zero: there is none.
+	group groupValue
 }
 
-// NewTable returns an empty table.
-func NewTable(r Rule) *Table {
-	rungs := r.Rungs()
-	return &Table{rule: r, rungs: rungs, values: make([][]rungValue, len(rungs)), finalSteps: map[uint64]bool{}, tasks: map[uint64]position{}}
+// NewTable returns an empty table for a job with a stop rule.
+func NewTable(spec *volleyv1.JobSpec) *Table {
+	rungs := Of(spec).Rungs()
+	return &Table{
+		rule: Of(spec), score: score.Of(spec.GetMetric()), groups: spec.GetNextInScoreGroup(), rungs: rungs, values: make([][]rungValue, len(rungs)),
+		finalSteps: map[uint64]bool{}, tasks: map[uint64]position{}, gathering: map[groupRung]groupValue{},
+	}
 }
 
-// Record takes all values that a task has so far, and reports whether it has reached another rung. s may be nil.
-func (t *Table) Record(task uint64, s *volleyv1.MetricSeries) (atRung bool) {
-	p, best := t.tasks[task], math.Inf(1)
+// Record takes all values that a task has so far; s may be nil. If its group has reached another rung with them,
+// Record returns the tasks of the group.
+func (t *Table) Record(task uint64, s *volleyv1.MetricSeries) (atRung []uint64) {
+	p, best, members := t.tasks[task], math.Inf(1), t.groups.Members(task)
 	for i, step := range s.GetSteps() {
-		cost := t.rule.cost(s.Values[i])
-		best, p.lastStep = min(best, cost), step
+		best, p.lastStep = min(best, t.rule.cost(s.Values[i])), step
 		for ; p.rungs < len(t.rungs) && t.rungs[p.rungs] <= step; p.rungs++ {
-			at, _ := slices.BinarySearchFunc(t.values[p.rungs], cost, func(v rungValue, cost float64) int { return cmp.Compare(v.cost, cost) })
-			t.values[p.rungs] = slices.Insert(t.values[p.rungs], at, rungValue{step, cost})
-			p.step, p.cost, p.bestCost, atRung = step, cost, best, true
+			cost := t.rule.cost(t.score.OfValues(s.Values[:i+1]))
+			if math.IsNaN(s.Values[i]) { // it has diverged, however good it once was
+				cost = math.Inf(1)
+			}
+			g := t.addToRung(members, p.rungs, rungValue{step, cost}, best)
+			if g.tasks == len(members) {
+				p.group, atRung = g, members
+			}
 		}
 	}
 	t.tasks[task] = p
+	for _, member := range atRung {
+		other := t.tasks[member]
+		other.group = p.group
+		t.tasks[member] = other
+	}
 	return atRung
+}
+
+// addToRung adds the value of one member to that of its group. With the last member, the group enters the comparison.
+func (t *Table) addToRung(members []uint64, rung int, v rungValue, bestCost float64) groupValue {
+	key, size := groupRung{members[0], rung}, float64(len(members))
+	g := t.gathering[key]
+	g = groupValue{rungValue{max(g.step, v.step), g.cost + v.cost/size}, g.bestCost + bestCost/size, rung, g.tasks + 1}
+	if g.tasks < len(members) {
+		t.gathering[key] = g
+		return g
+	}
+	delete(t.gathering, key)
+	at, _ := slices.BinarySearchFunc(t.values[rung], g.cost, func(v rungValue, cost float64) int { return cmp.Compare(v.cost, cost) })
+	t.values[rung] = slices.Insert(t.values[rung], at, g.rungValue)
+	return g
 }
 
 // NoteFinished says that a recorded task has run to its end. Unless the rule has a maxStep, others at its last step
@@ -165,20 +212,20 @@ func (t *Table) costsUpTo(rung int, step uint64) (costs []float64) {
 	return costs
 }
 
-// Judge compares a task with the others at its last rung; nil: it goes on. So does a tie, and NaN never does.
+// Judge compares a task's group with the others at its last rung; nil: it goes on. So does a tie, and NaN never does.
 func (t *Table) Judge(task uint64) *volleyv1.EarlyStop {
-	p, r := t.tasks[task], t.rule
-	if p.rungs == 0 || p.lastStep >= r.maxStep || t.finalSteps[p.lastStep] {
+	p, lastStep, r := t.tasks[task].group, t.tasks[task].lastStep, t.rule
+	if p.tasks == 0 || lastStep >= r.maxStep || t.finalSteps[lastStep] {
 		return nil
 	}
-	all, diverged := t.costsUpTo(p.rungs-1, p.step), math.IsInf(p.cost, 1)
+	all, diverged := t.costsUpTo(p.rung, p.step), math.IsInf(p.cost, 1)
 	if len(all) < r.minTasks {
 		return nil
 	}
 	cost, cutoff := p.cost, all[(len(all)-1)/r.factor]
 	if r.method == median {
 		cutoff = medianWithout(all, p.cost)
-		if !diverged {
+		if !diverged && t.score.IsLast() {
 			cost = p.bestCost
 		}
 	}

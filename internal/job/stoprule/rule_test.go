@@ -32,19 +32,19 @@ func TestVerdicts(t *testing.T) {
 		"best so far":   {&volleyv1.StopRule{Method: median, MinTasks: 2}, [][]float64{{5, 4, 1}, {3, 9, 2}, {1, nan}}, "1@3:2>1 2@2:NaN>6.5"},
 	} {
 		for goal, sign := range map[volleyv1.Goal]float64{volleyv1.Goal_GOAL_MIN: 1, volleyv1.Goal_GOAL_MAX: -1} {
-			table := NewTable(Of(jobWith(tt.stop, goal)))
+			table := NewTable(jobWith(tt.stop, goal))
 			var got []string
 			for task, curve := range tt.curves {
 				s := &volleyv1.MetricSeries{}
 				for i, v := range curve {
 					s.Steps, s.Values = append(s.Steps, uint64(i+1)), append(s.Values, sign*v)
 					atRung := table.Record(uint64(task), s)
-					if stop := table.Judge(uint64(task)); atRung && stop != nil {
+					if stop := table.Judge(uint64(task)); atRung != nil && stop != nil {
 						got = append(got, fmt.Sprintf("%d@%d:%v>%v", task, stop.Step, sign*stop.Value, sign*stop.Cutoff))
 						break
 					}
 				}
-				if again := table.Record(uint64(task), s); again {
+				if again := table.Record(uint64(task), s); again != nil {
 					t.Errorf("%s: task %d is recorded twice", name, task)
 				}
 			}
@@ -57,7 +57,7 @@ func TestVerdicts(t *testing.T) {
 
 func TestNoStopByLaterStepsOrAtTheEnd(t *testing.T) {
 	t.Parallel()
-	table := NewTable(Of(jobWith(&volleyv1.StopRule{Method: asha}, volleyv1.Goal_GOAL_MIN)))
+	table := NewTable(jobWith(&volleyv1.StopRule{Method: asha}, volleyv1.Goal_GOAL_MIN))
 	for task, step := range []uint64{200, 200, 100, 200} {
 		table.Record(uint64(task), &volleyv1.MetricSeries{Steps: []uint64{step}, Values: []float64{float64(task)}})
 	}
@@ -87,6 +87,33 @@ func TestCheck(t *testing.T) {
 		change(spec)
 		if err := Check(spec); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
+
+func TestRungsCompareScores(t *testing.T) {
+	t.Parallel()
+	const last, best, mean = volleyv1.Score_SCORE_UNSPECIFIED, volleyv1.Score_SCORE_BEST, volleyv1.Score_SCORE_MEAN
+	for _, tt := range []struct {
+		score   volleyv1.Score
+		curve   []float64
+		stopped bool
+	}{
+		{last, []float64{9, 1, 6}, true},
+		{best, []float64{9, 1, 6}, false},
+		{mean, []float64{9, 1, 6}, false},
+		{mean, []float64{1, 9, 4}, true},
+		{best, []float64{1, 1, math.NaN()}, true},
+	} {
+		spec := jobWith(&volleyv1.StopRule{Method: asha, MinStep: 3, MinTasks: 2}, volleyv1.Goal_GOAL_MIN)
+		spec.Metric.Score, spec.Metric.MeanOfLast = tt.score, 2
+		table := NewTable(spec)
+		for task, curve := range [][]float64{{5, 5, 5}, tt.curve} {
+			table.Record(uint64(task), &volleyv1.MetricSeries{Steps: []uint64{1, 2, 3}, Values: curve})
+		}
+		stop := table.Judge(1)
+		if (stop != nil) != tt.stopped {
+			t.Errorf("%s of %v: %v", tt.score, tt.curve, stop)
 		}
 	}
 }

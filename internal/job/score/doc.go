@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package score defines the one number by which the tasks of a job rank. It is pure.
+//
+// A Rule makes a task's score of the values that it has reported. The worker applies it at the end of an attempt, the
+// coordinator to resumed and reused tasks, and a stop rule to the values up to a rung. The state keeps only the
+// outcome, so all that reads the state agrees. NaN stands for no score, and such a task is not ranked.
+//
+// With metric.over, tasks rank in Groups, by their mean score.
+package score
