@@ -48,3 +48,15 @@ func TestWords(t *testing.T) {
 		}
 	}
 }
+
+func TestFormatsThatPassFalse(t *testing.T) {
+	t.Parallel()
+	point, _ := NewPoint([]string{"a", "b", "c", "d"}, []Value{BoolValue(true), BoolValue(false), IntValue(0), JSONValue("null")})
+	for format, want := range map[string]string{"negatable": "--a --no-b --c=0", "explicit": "--a=True --b=False --c=0"} {
+		template, _ := ParseTemplate("{args!:" + format + "}")
+		words, err := template.AppendWords(nil, point)
+		if err != nil || strings.Join(words, " ") != want {
+			t.Errorf("%s: %q, %v; want %s", format, words, err, want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ package awsbatch
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -85,7 +86,8 @@ func overrideEnvironment(call *Call, o *definition.Overrides, d *volleyv1.Defini
 	for _, e := range given {
 		values[e.Name] = e.Value
 	}
-	needed, isSecret := slices.Clone(d.GetPassEnv()), map[string]bool{}
+	isPattern := func(name string) bool { return strings.Contains(name, "*") } // which may match nothing
+	needed, isSecret := slices.DeleteFunc(slices.Clone(d.GetPassEnv()), isPattern), map[string]bool{}
 	for _, s := range o.Settings.GetSecrets() {
 		s.Value, isSecret[s.GetName()] = values[s.GetName()]
 		needed = append(needed, s.GetName())

@@ -87,8 +87,9 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	if err != nil {
 		return nil, err
 	}
+	passEnv := expandDefinitionPatterns(d, &o)
 	j := definedJob{spec: spec, o: o}
-	overrides, unsetVariable := j.overrides(command, d.GetPassEnv())
+	overrides, unsetVariable := j.overrides(command, passEnv)
 	overrides.Parameters = given
 	spec, err = definition.NewJob(d, overrides)
 	if j.spec = spec; err == nil {

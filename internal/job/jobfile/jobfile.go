@@ -70,6 +70,8 @@ type Options struct {
 	// Getenv looks up the variables that `passEnv` and `secrets` name. Default:
 	// os.LookupEnv.
 	Getenv func(name string) (value string, ok bool)
+	// environ lists the variables to ask Getenv for. nil: os.Environ().
+	environ []string
 	// SendData copies the local data of a map, up to dataset.MaxSentBytes, for nodes that do not see it.
 	SendData bool
 	// Remote says that the job is submitted to a remote coordinator, whose

@@ -52,9 +52,9 @@ var jobFields = []field[jobSpec]{
 		example: `env: {OMP_NUM_THREADS: 4, MODE: "fast"}`, read: readEnv,
 	},
 	{
-		key: "passEnv", typ: "list of names", doc: "Environment variables to copy from the submitter's shell; a variable that is not set is an error. As with env, a new value runs all tasks again, and everyone who may see the job sees the values.",
-		example: "passEnv: [WANDB_PROJECT, HF_HOME]",
-		read:    func(d *decoder, n *node, path string, _ jobSpec) { d.variableNames(n, path) },
+		key: "passEnv", typ: "list of names", doc: "Environment variables to copy from the submitter's shell; a variable that is not set is an error. As with env, a new value runs all tasks again, and everyone who may see the job sees the values. A pattern such as `WANDB_*` takes the variables that are set, and sends tokens and keys among them as secrets.",
+		example: "passEnv: [HF_HOME, WANDB_*]",
+		read:    readPassEnv,
 	},
 	{
 		key: "secrets", typ: "list of names", doc: "The same for passwords, keys and tokens: stored encrypted, shown by no command, and a new value runs nothing again. A task that prints its secrets prints them into its log.",

@@ -117,6 +117,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		spec.Provenance.WatchedAt = time.Now().UnixMilli()
 	}
 	if !l.o.Register {
+		expandPassEnv(l.report, l.o, spec, root)
 		l.loadVariables(root)
 	} else if spec.GetJobInputs() != nil {
 		l.report.errorf(root.get("inputs"), "inputs", "submit the job file itself", "a definition cannot take the outputs of a job")
@@ -153,6 +154,11 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	checkGrow(ctx, l.report, spec, l.data, root)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
+	texts := readProgramTexts(spec, inputs)
+	warnOfDroppedFalse(l.report, spec, root, texts)
+	if !l.o.Register { // each job of a definition has its own shell
+		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
+	}
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
 	spec.FindsOpened = true

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// warnOfDroppedFalse names the parameters for whose value false the format argparse passes nothing. If the option
+// is on by default, both points of an ablation would train the same.
+func warnOfDroppedFalse(r *report, spec *volleyv1.JobSpec, root *node, texts []programText) {
+	dropping, passing := map[string]bool{}, map[string]bool{}
+	for template := range sharding.Templates(&volleyv1.JobSpec{Command: spec.GetCommand(), Run: spec.GetRun(), MultiNode: spec.GetMultiNode()}) {
+		for _, p := range sharding.Placeholders(*template) {
+			if p.Kind == sharding.PlaceholderValue {
+				dropping[p.Name] = dropping[p.Name] || p.Format == "argparse"
+				passing[p.Name] = passing[p.Name] || p.Format == "negatable" || p.Format == "explicit"
+			}
+		}
+	}
+	var names []string
+	placeholder := sharding.AllParams
+	for alias, written := range paramsWithFalse(spec.GetSpace().GetSweep()) {
+		if (dropping[alias] || dropping[sharding.AllParams]) && !passing[alias] && !isPlainSwitch(written, texts) {
+			names = append(names, written)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	if !dropping[sharding.AllParams] {
+		placeholder = names[0]
+	}
+	r.warn(programDiagnostic(root, fmt.Sprintf("for false, nothing is passed for %s: an option that is on by default stays on", clip(strings.Join(names, ", "), 300)),
+		fmt.Sprintf("{%s:negatable} passes --no-%s, and {%[1]s:explicit} passes --%[2]s=False; write null in place of false to leave the option out", placeholder, strings.TrimLeft(names[0], "-"))))
+}
+
+// paramsWithFalse returns, by alias, the written names of the parameters that are false in some point.
+func paramsWithFalse(sweep *volleyv1.Sweep) map[string]string {
+	isFalse := func(v *volleyv1.Value) bool {
+		value := sharding.ValueOf(v)
+		return value.Kind() == sharding.KindBool && !value.Bool()
+	}
+	found := map[string]string{}
+	for _, p := range sweep.GetParams() {
+		if slices.ContainsFunc(p.GetChoices().GetValues(), isFalse) {
+			found[p.GetName()] = sharding.WrittenName(p)
+		}
+	}
+	columns := sweep.GetTable().GetColumns()
+	headers := slices.Clone(columns)
+	copy(headers, sweep.GetTable().GetHeaders())
+	for i, cell := range sweep.GetTable().GetCells() {
+		if isFalse(cell) {
+			found[columns[i%len(columns)]] = headers[i%len(columns)]
+		}
+	}
+	return found
+}
+
+// isPlainSwitch reports whether the job's code declares the option as one that is off unless it is given.
+func isPlainSwitch(name string, texts []programText) (isPlain bool) {
+	if !strings.HasPrefix(name, "-") {
+		name = "--" + name
+	}
+	for _, t := range texts {
+		text := strings.ReplaceAll(t.text, "'", `"`)
+		for _, after := range strings.Split(text, `"`+name+`"`)[1:] {
+			call, _, _ := strings.Cut(after, ")")
+			call = strings.ReplaceAll(call, " ", "")
+			isSwitch := strings.Contains(call, `"store_true"`) || strings.Contains(call, "is_flag=True")
+			hasOtherDefault := strings.Contains(call, "default=") && !strings.Contains(call, "default=False") || strings.Contains(text, "set_defaults(")
+			if !isSwitch || hasOtherDefault {
+				return false
+			}
+			isPlain = true
+		}
+	}
+	return isPlain
+}

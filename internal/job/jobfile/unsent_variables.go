@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const trainerModules = " transformers trl accelerate"
+
+// libraryVariables has the beginnings of the variables that libraries read.
+var libraryVariables = []struct {
+	library, prefixes string
+	// modules are those that bring the library with them. mention shows its use anywhere, as in WandbLogger.
+	modules, mention string
+}{
+	{"Hugging Face", "HF_ HUGGINGFACE_ HUGGING_FACE_ TRANSFORMERS_ TOKENIZERS_ ACCELERATE_", "huggingface_hub datasets tokenizers diffusers peft timm sentence_transformers vllm" + trainerModules, ""},
+	{"wandb", "WANDB_", trainerModules, "wandb"},
+	{"MLflow", "MLFLOW_", trainerModules, "mlflow"},
+	{"Comet", "COMET_", "comet_ml" + trainerModules, "cometlogger"},
+	{"Neptune", "NEPTUNE_", "neptune" + trainerModules, "neptunelogger"},
+	{"ClearML", "CLEARML_", "clearml" + trainerModules, ""},
+	{"PyTorch", "TORCH_ PYTORCH_ NCCL_ CUBLAS_ CUDA_LAUNCH_", "torch torchvision torchrun lightning pytorch_lightning timm" + trainerModules, ""},
+	{"Lightning", "PL_", "lightning pytorch_lightning", ""},
+	{"TensorFlow", "TF_ TFDS_ TFHUB_ KERAS_", "tensorflow tensorflow_datasets keras", ""},
+	{"JAX", "JAX_ XLA_", "jax flax", ""},
+	{"Hydra", "HYDRA_", "hydra", ""},
+	{"vLLM", "VLLM_", "vllm", ""},
+	{"openai", "OPENAI_", "openai", ""},
+	{"anthropic", "ANTHROPIC_", "anthropic", ""},
+	{"boto3", "AWS_", "boto3 botocore s3fs", ""},
+}
+
+var (
+	importRE = lazyregexp.New(`(?:^\W*|[;'"]\s*)(?:from\s+(\w+)|import\s+([\w., ]+))`)
+	// buildVariableRE matches what images of libraries set to describe themselves.
+	buildVariableRE = lazyregexp.New(`_(VERSION|BUILD_NUMBER|ARCH_LIST)$`)
+	// launchVariableRE matches what Volley or a launcher sets for tasks.
+	launchVariableRE = lazyregexp.New(`^(SLURM_.*|MASTER_(ADDR|PORT)|(LOCAL_|NODE_)?(RANK|WORLD_SIZE)|OMP_NUM_THREADS)$`)
+)
+
+// warnOfUnsentVariables names the submitter's variables that the job's code or its libraries seem to read, and
+// that tasks do not get. With a default in their place, a task would succeed with other settings than by hand.
+func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
+	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
+		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
+		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
+	})
+	readers := libraryReaders(unsent, texts)
+	var names, described []string
+	for _, name := range unsent {
+		file, isSet := findVariableUse(name, texts)
+		reader := cmp.Or(file, readers[name])
+		if reader != "" && !isSet {
+			names, described = append(names, name), append(described, fmt.Sprintf("%s (read by %s)", name, reader))
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	var keys []string
+	plain, secrets := splitSecrets(o, names)
+	if len(plain) > 0 {
+		keys = append(keys, "`passEnv: ["+strings.Join(plain, ", ")+"]`")
+	}
+	if len(secrets) > 0 {
+		keys = append(keys, "`secrets: ["+strings.Join(secrets, ", ")+"]`")
+	}
+	hint := "write " + strings.Join(keys, " and ")
+	if o.singleCommand {
+		hint = "add --env NAME, or --secret NAME for a token or a key"
+	}
+	r.warn(programDiagnostic(root, "set in your shell, but not sent to tasks: "+strings.Join(described, ", "), hint))
+}
+
+// programDiagnostic points at the key that says what a job runs.
+func programDiagnostic(root *node, message, hint string) Diagnostic {
+	e := root.firstOf("command", "run", "multiNode", "image")
+	if e == nil {
+		return root.diag("", message, hint)
+	}
+	return e.key.diag(e.key.text, message, hint)
+}
+
+// libraryReaders returns, by variable, the library of the job that reads it.
+func libraryReaders(variables []string, texts []programText) map[string]string {
+	readers := map[string]string{}
+	var imported map[string]bool
+	for _, lib := range libraryVariables {
+		own := slices.DeleteFunc(slices.Clone(variables), func(name string) bool {
+			begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+			return !slices.ContainsFunc(strings.Fields(lib.prefixes), begins) || buildVariableRE.MatchString(name)
+		})
+		if len(own) == 0 {
+			continue
+		}
+		if imported == nil {
+			imported = importedModules(texts)
+		}
+		mentions := func(t programText) bool {
+			return lib.mention != "" && strings.Contains(strings.ToLower(t.text), lib.mention)
+		}
+		if slices.ContainsFunc(strings.Fields(lib.modules), func(m string) bool { return imported[m] }) || slices.ContainsFunc(texts, mentions) {
+			for _, name := range own {
+				readers[name] = lib.library
+			}
+		}
+	}
+	return readers
+}
+
+// importedModules returns the packages that Python code imports, and the programs and modules that shell lines start.
+func importedModules(texts []programText) map[string]bool {
+	found := map[string]bool{}
+	addFirstName := func(text string) { found[identifierRE.FindString(text)] = true }
+	for _, t := range texts {
+		for line := range strings.Lines(t.text) {
+			if t.isShell {
+				_, module, _ := strings.Cut(line, " -m ")
+				addFirstName(line)
+				addFirstName(module)
+			}
+			if !strings.Contains(line, "import ") {
+				continue
+			}
+			for _, match := range importRE.FindAllStringSubmatch(strings.Replace(line, " -c ", ";", 1), -1) {
+				for module := range strings.SplitSeq(match[1]+match[2], ",") {
+					addFirstName(module)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// findVariableUse returns the name of the first text that reads a variable, and whether the job's code gives the
+// variable a value that does not depend on the one it had.
+func findVariableUse(name string, texts []programText) (reader string, isSet bool) {
+	var direct, assigned *regexp.Regexp
+	for _, t := range texts {
+		if !strings.Contains(t.text, name) || !identifierRE.MatchString(name) {
+			continue
+		}
+		if direct == nil {
+			quoted := regexp.QuoteMeta(strings.ToValidUTF8(name, ""))
+			direct = regexp.MustCompile(`(?:(?i:env(?:iron)?)(?:[.:]+\w+)?[(\[{]\s*["']|env[.:]\s*|ENV\{|(\$\{?))` + quoted + `\b`)
+			// Without indentation, so under no condition.
+			assigned = regexp.MustCompile(`^(?:(?:os\.)?environ\[["']` + quoted + `["']\]\s*=[^=]|(?:export |for )?` + quoted + `(=| in ))`)
+		}
+		// In such a file the name may reach the call through a constant or a function.
+		readsSome := name == strings.ToUpper(name) && (strings.Contains(t.text, "environ") || strings.Contains(t.text, "getenv"))
+		for line := range strings.Lines(t.text) {
+			if !strings.Contains(line, name) {
+				continue
+			}
+			set := assigned.FindStringSubmatch(line)
+			if set != nil && (set[1] == "" || t.isShell) {
+				value, _, _ := strings.Cut(line[len(set[0]):], ";")
+				isSet = isSet || !strings.Contains(value, name) && reader != t.name
+			}
+			use := direct.FindStringSubmatch(line)
+			isQuoted := strings.Contains(line, `"`+name+`"`) || strings.Contains(line, "'"+name+"'")
+			if use != nil && (use[1] == "" || t.isShell || strings.Contains(line, "expandvars")) || readsSome && isQuoted {
+				reader = cmp.Or(reader, t.name)
+			}
+		}
+	}
+	return reader, isSet
+}
