@@ -144,6 +144,6 @@ func readTail(ctx context.Context, h *jobHeader, c *volleyv1.Child) failedTask {
 	if line != failure.LastLine(nil, stderr) {
 		source = stdout
 	}
-	lines := strings.FieldsFunc(string(source), func(r rune) bool { return r == '\n' || r == '\r' })
+	lines := strings.FieldsFunc(string(failure.WithoutLauncherReport(source)), func(r rune) bool { return r == '\n' || r == '\r' })
 	return failedTask{c, line, stripCodes(strings.Join(lines[max(0, len(lines)-maxTailLines):], "\n")), true}
 }

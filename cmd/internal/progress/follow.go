@@ -34,7 +34,7 @@ const (
 	explainAfter = 2 * time.Second
 	// tailLines and tailBytes bound what is quoted of a failed task's stderr.
 	tailLines = 6
-	tailBytes = 4096
+	tailBytes = failure.TailBytes
 	// maxRanksSearched bounds the ranks that are searched for the cause of a restart.
 	maxRanksSearched = 1024
 )
@@ -344,7 +344,7 @@ func withoutTaskDirs(output []byte, workRoot, job string) []byte {
 func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s: %s\n", s.Red("failed"), ref, kind)
-	lines := strings.Split(strings.TrimRight(string(stderr), "\n"), "\n")
+	lines := strings.Split(strings.TrimRight(string(failure.WithoutLauncherReport(stderr)), "\n"), "\n")
 	for _, l := range lines[max(0, len(lines)-tailLines):] {
 		if l = strings.TrimRight(render.Clean(ansi.Strip(l)), " "); l != "" {
 			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)

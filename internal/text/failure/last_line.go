@@ -13,8 +13,9 @@ import (
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
-// TailBytes is how much of the end of each stream LastLine is meant for.
-const TailBytes = 4096
+// TailBytes is how much of the end of each stream LastLine is meant for. The report of torchrun alone takes
+// 5 KiB for eight ranks.
+const TailBytes = 16 << 10
 
 const (
 	// maxLineBytes bounds what is kept of a line.
@@ -30,6 +31,7 @@ const (
 	rankNothing lineRank = iota // blank lines, rulers, progress bars
 	rankAside                   // warnings, stack frames, and what programs print on their way out
 	rankPlain
+	rankConsequence // see consequenceMarks
 	rankError
 )
 
@@ -48,8 +50,9 @@ var (
 		atStart: []string{
 			" ", "\t", "+ ", "++", "[W", "Traceback (", "wandb: ", "srun: ", "make: ", "make[",
 			"goroutine ", "created by ", "exit status ", "note: ", "Node.js v", "Calls: ", "Execution halted",
+			"Set the environment variable HYDRA_FULL_ERROR", "full_key: ", "Config search path:", "Available options in ",
 		},
-		anywhere: []string{"Warning", "WARN", "warning:"},
+		anywhere: []string{"Warning", "WARN", "warning:", " closing signal SIG", "] Killing subprocess "},
 	}
 	// errorMarks are for a line in lower case.
 	errorMarks = marks{
@@ -60,9 +63,20 @@ var (
 		},
 	}
 	exceptionMarks = marks{atStart: []string{"panic: ", "fatal error: ", "Error in ", "Exception in thread "}}
+	// consequenceMarks are for errors that only say that another process has failed: those of torchrun, accelerate,
+	// DeepSpeed, Lightning, conda and MPI, and of a rank that has lost its peer.
+	consequenceMarks = marks{
+		atStart: []string{"subprocess.CalledProcessError: ", "ERROR conda.cli.main_run", "mpirun detected ", "prterun detected "},
+		anywhere: []string{
+			".ChildFailedError:", "failed (exitcode: ", "] exits with return code = ", "] Child process with PID ",
+			"gloo/transport/", "NCCL communicator was aborted", "remote process exited",
+		},
+	}
 
+	// logPrefix is the level, time, process and source line before a message of torchrun.
+	logPrefix = lazyregexp.New(`^E\d{4} [\d:.]+ +\d+ \S+:\d+\] `)
 	// rankPrefix is what PyTorch puts before each line of a rank.
-	rankPrefix = lazyregexp.New(`^\[rank\d+\]: ?`)
+	rankPrefix = lazyregexp.New(`^(\[default\d+\]:)?(\[rank\d+\]: ?)?`)
 	// barTimes begins the brackets at the end of a tqdm bar.
 	barTimes = lazyregexp.New(`^ \[\d+:\d\d[\d:<?]*, `)
 	// goFrame is a function in the stack trace of a Go program.
@@ -71,20 +85,42 @@ var (
 
 // LastLine returns the last line that says something in the output of a failed task, without colours, or
 // "". It takes the first line of an exception for all of it, and the second too after a colon.
-// stderr wins unless stdout tells more.
+// The error of a launcher gives way to that of its program. stderr wins unless stdout tells more.
 func LastLine(stdout, stderr []byte) string {
-	line, rank := lastLineOf(stderr)
-	if rank == rankError {
-		return line
+	found := findReason(splitLines(stderr))
+	if found.rank == rankError {
+		return found.text
 	}
-	if other, otherRank := lastLineOf(stdout); otherRank > rank {
-		return other
+	if other := findReason(splitLines(stdout)); other.rank > found.rank {
+		return other.text
 	}
-	return line
+	return found.text
 }
 
-func lastLineOf(output []byte) (best string, bestRank lineRank) {
-	lines := strings.FieldsFunc(text.Valid(string(output)), func(r rune) bool { return r == '\n' || r == '\r' })
+// WithoutLauncherReport returns the output up to the error of a program, if that of its launcher follows, and else all of it.
+func WithoutLauncherReport(output []byte) []byte {
+	lines := splitLines(output)
+	found := findReason(lines)
+	if found.ownLines == 0 {
+		return output
+	}
+	return []byte(strings.Join(lines[:found.ownLines], "\n"))
+}
+
+func splitLines(output []byte) []string {
+	return strings.FieldsFunc(text.Valid(string(output)), func(r rune) bool { return r == '\n' || r == '\r' })
+}
+
+// reasonLine is the line of a stream that tells the most.
+type reasonLine struct {
+	text string
+	rank lineRank
+	// ownLines counts the lines up to its end, if a launcher's error follows; else it is 0.
+	ownLines int
+}
+
+func findReason(lines []string) reasonLine {
+	var best reasonLine
 	plain := 0
 	for i := range slices.Backward(lines) {
 		line := cleanLine(lines[i])
@@ -92,19 +128,29 @@ func lastLineOf(output []byte) (best string, bestRank lineRank) {
 		isException := startsException(line) || followsFrames(line, lines[:i])
 		rank := rankOf(line)
 		switch {
+		case rank >= rankPlain && consequenceMarks.areIn(line):
+			best, plain = reasonLine{text: withContinuation(line, lines[i+1:]), rank: rankConsequence}, 0
 		case isException, rank == rankError && plain == 0:
-			return withContinuation(line, lines[i+1:]), rankError
+			found := reasonLine{text: withContinuation(line, lines[i+1:]), rank: rankError}
+			if best.rank == rankConsequence {
+				found.ownLines = i + 1
+				if strings.HasSuffix(line, ":") {
+					found.ownLines++
+				}
+			}
+			return found
 		case rank >= rankPlain:
 			plain++
 		}
-		if rank = min(rank, rankPlain); rank > bestRank {
-			best, bestRank = strings.TrimSpace(line), rank
+		rank = min(rank, rankPlain)
+		if rank > best.rank {
+			best = reasonLine{text: strings.TrimSpace(line), rank: rank}
 		}
 		if plain > maxMessageLines {
 			break
 		}
 	}
-	return best, bestRank
+	return best
 }
 
 // withContinuation adds the next line to one that ends with a colon.
@@ -129,6 +175,7 @@ func cleanLine(line string) string {
 	}
 	line = strings.TrimRightFunc(line, unicode.IsSpace)
 	line = line[len(rankPrefix.FindString(line)):]
+	line = line[len(logPrefix.FindString(line)):]
 	if at := strings.LastIndex(line, " ["); at >= 0 {
 		if times, after, _ := strings.Cut(line[at:], "]"); barTimes.MatchString(times) {
 			line = after

@@ -14,6 +14,30 @@ import (
 
 const traceback = "Traceback (most recent call last):\n  File \"/w/train.py\", line 7, in <module>\n    main()\n    ~~~~^^\n"
 
+const (
+	hydraAdvice    = "\nSet the environment variable HYDRA_FULL_ERROR=1 for a complete stack trace.\n"
+	torchrunReport = "W0102 10:00:00.004000 64 torch/distributed/elastic/multiprocessing/api.py:1033] Sending process 73 closing signal SIGTERM\n" +
+		"E0102 10:00:00.121000 64 torch/distributed/elastic/multiprocessing/api.py:1007] failed (exitcode: -9) local_rank: 1\n" +
+		traceback + "torch.distributed.elastic.multiprocessing.errors.ChildFailedError: \n=====\ntrain.py FAILED\n-----\nFailures:\n" +
+		"  <NO_OTHER_FAILURES>\n-----\nRoot Cause (first observed failure):\n[0]:\n  rank      : 1 (local_rank: 1)\n  error_file: <N/A>\n=====\n"
+	lostPeer      = "[rank0]:   File \"a.py\", line 1\n[rank0]: RuntimeError: [../gloo/transport/tcp/pair.cc:534] Connection closed by peer\n"
+	failedCommand = "subprocess.CalledProcessError: Command 'a' returned non-zero exit status 1."
+)
+
+func TestWithoutLauncherReport(t *testing.T) {
+	t.Parallel()
+	for own, report := range map[string]string{
+		traceback + "ValueError: x":         "\n" + torchrunReport,
+		traceback + "ValueError:\n x":       "\n" + torchrunReport,
+		traceback + "ValueError: x\nmore\n": "",
+		torchrunReport:                      "",
+	} {
+		if got := string(WithoutLauncherReport([]byte(own + report))); got != own {
+			t.Errorf("got %q, want %q", got, own)
+		}
+	}
+}
+
 func TestLastLine(t *testing.T) {
 	t.Parallel()
 	const bar = "\r 45%|████▌     | 45/100 [00:01<00:01, 40.12it/s, loss=0.3]"
@@ -35,6 +59,17 @@ func TestLastLine(t *testing.T) {
 		{"an exception long ago", "", traceback + "OSError: busy\n" + strings.Repeat("going on\n", 20) + "no rows\n", "no rows"},
 		{"lines on the way out", "", traceback + "ValueError: x\nwandb: Synced 5 files\n[W1228 10:00:00.1 Group.cpp:1] not destroyed\nmake: *** [all] Error 1\n", "ValueError: x"},
 		{"a rank", "", "[rank3]: Traceback (most recent call last):\n[rank3]:   File \"a.py\", line 1\n[rank3]: KeyboardInterrupt\n", "KeyboardInterrupt"},
+		{"hydra", "", traceback + "KeyError: 'lr'\n    full_key: lr\n" + hydraAdvice, "KeyError: 'lr'"},
+		{"a target of hydra", "", "Error in call to target 'a.Net':\nTypeError('no width')\nfull_key: net\n" + hydraAdvice, "Error in call to target 'a.Net': TypeError('no width')"},
+		{"a config of hydra", "", "Could not find 'net/big'\n\nAvailable options in 'net':\n\tsmall\nConfig search path:\n\tprovider=hydra\n" + hydraAdvice, "Could not find 'net/big'"},
+		{"torchrun", "step 1\n", "[rank1]: ValueError: x\n" + torchrunReport, "ValueError: x"},
+		{"torchrun with --tee", "", "[default1]:[rank1]: ValueError: x\n" + torchrunReport, "ValueError: x"},
+		{"torchrun, hydra and ranks that lose their peer", "", "[rank1]: ValueError: x\n" + strings.Repeat(hydraAdvice+lostPeer, 15) + torchrunReport, "ValueError: x"},
+		{"torchrun and argparse", "", "train.py: error: no --lr\n" + torchrunReport, "train.py: error: no --lr"},
+		{"torchrun after a kill", "step 1\n", "loading\n" + torchrunReport, "failed (exitcode: -9) local_rank: 1"},
+		{"accelerate", "", traceback + "ValueError: x\n\nThe above exception was the direct cause of the following exception:\n\n" + traceback + failedCommand, "ValueError: x"},
+		{"a silent command", "", "loading\n" + traceback + failedCommand, failedCommand},
+		{"deepspeed", "", "ValueError: x\n[INFO] [launch.py:319:sigkill_handler] Killing subprocess 7\n[ERROR] [launch.py:325:sigkill_handler] ['python'] exits with return code = 1\n", "ValueError: x"},
 		{"colours", "", "\x1b[1;35mValueError\x1b[0m: \x1b[35mbad\x1b[0m\n\x1b[0m\x1b[?25h\n", "ValueError: bad"},
 		{"bars after the error", "", "no rows\n" + bar + bar + "\n[=====>     ] 45\n━━━━━━ 3s 2ms/step\n", "no rows"},
 		{"an error on the line of a bar", "", bar + "no rows\n", "no rows"},
