@@ -560,6 +560,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		Grace:      p.grace,
 		StopSignal: p.stopSignal,
 		Shown:      s.hiddenFiles(c),
+		StandbyKey: standbyKey(t),
 	}
 	if p.inImage {
 		if t.Image == nil { // rather than run it on the node's files

@@ -51,6 +51,8 @@ type cgroup interface {
 	killAll() bool
 	// isEmpty reports whether it is known to have no process, and no cgroup below it.
 	isEmpty() bool
+	// holdsOnly reports whether it is known to have no process but this one, and no cgroup below it.
+	holdsOnly(pid int) bool
 	// refillCPUQuota prepares an empty cgroup for another task, which gets a full quota of CPU time. False: it cannot be used.
 	refillCPUQuota() bool
 	// memory says whether a process was killed for memory, and the peak in bytes, 0

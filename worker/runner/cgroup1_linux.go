@@ -200,6 +200,14 @@ func (c *cgroup1) isEmpty() bool {
 	return err == nil && len(procs) == 0 && !slices.ContainsFunc(c.dirs, c.owner.files.mayHaveChildren)
 }
 
+func (c *cgroup1) holdsOnly(pid int) bool {
+	if len(c.dirs) == 0 {
+		return true
+	}
+	procs, err := c.owner.files.read(filepath.Join(c.dirs[0], "cgroup.procs"))
+	return err == nil && string(procs) == strconv.Itoa(pid)+"\n" && !slices.ContainsFunc(c.dirs, c.owner.files.mayHaveChildren)
+}
+
 // refillCPUQuota writes the quota again, which refills it (Linux 6.1, tg_set_cfs_bandwidth).
 func (c *cgroup1) refillCPUQuota() bool {
 	return c.cpuDir == "" || c.owner.files.write(filepath.Join(c.cpuDir, "cpu.cfs_quota_us"), c.quota) == nil

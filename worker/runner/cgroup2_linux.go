@@ -323,6 +323,11 @@ func (c *cgroup2) isEmpty() bool {
 	return err == nil && ok && populated == 0 && !c.owner.files.mayHaveChildren(c.dir)
 }
 
+func (c *cgroup2) holdsOnly(pid int) bool {
+	procs, err := c.owner.files.read(filepath.Join(c.dir, "cgroup.procs"))
+	return err == nil && string(procs) == strconv.Itoa(pid)+"\n" && !c.owner.files.mayHaveChildren(c.dir)
+}
+
 func (c *cgroup2) start(s *Slot, spec *Spec) (int, error) {
 	fd, err := unix.Open(c.dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

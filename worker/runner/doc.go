@@ -57,6 +57,21 @@
 // has one, and on Linux as an orphan: see [KeepFirstThread]. Without both it survives
 // the task, and what it writes to the task's output is not kept.
 //
+// # Standbys
+//
+// A program that is slow to start can fork a copy of itself before it does anything that is particular to its task.
+// That copy, the standby, becomes the next task of the slot, and leaves the next standby in its turn. It is a child of
+// this process with a group of its own, so it is stopped, measured and reaped like any task. This needs Linux and
+// [KeepFirstThread].
+//
+// A task with a Spec.StandbyKey gets a SOCK_SEQPACKET socket as descriptor 0. To leave a standby, it makes an orphan that
+// leads a process group and has the socket as descriptor 0, and sends one byte. The standby exits when the socket is
+// closed, or gets one message with its new descriptors 0, 1 and 2. The words of that message are separated by zero bytes:
+// the directory, then NAME for each variable to remove, then NAME=VALUE for each to set. The runner never waits for an answer.
+//
+// A standby stays in the sandbox and the cgroup of its task, so its memory counts against the limit. It is killed after five
+// idle seconds, with its cgroup, or if the next task differs in more than directory, output and the worker's own variables.
+//
 // # Limits
 //
 // CPU and memory limits use cgroup v2 or v1, whichever the worker may write

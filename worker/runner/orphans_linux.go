@@ -4,8 +4,10 @@ package runner
 
 import (
 	"bytes"
+	"iter"
 	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,6 +28,11 @@ type orphans struct {
 	// tasks holds the PIDs of tasks that run or whose output is still being collected, and 0 for one that
 	// is being started: on a busy machine it may leave an orphan before its slot has the PID.
 	tasks map[*Task]int
+	// offers has the standbys that running tasks may leave, by the names of their sockets: the PID, or 0 until
+	// a sweep has met it.
+	offers map[string]int
+	// spared are the PIDs of standbys, and of tasks that were one. Their slots reap them.
+	spared map[int]bool
 	// sweep is held while orphans are being killed.
 	sweep sync.Mutex
 }
@@ -49,7 +56,7 @@ func adoptOrphans() *orphans {
 		_ = f.Close() // only read
 		return nil
 	}
-	return &orphans{children: f, tasks: make(map[*Task]int)}
+	return &orphans{children: f, tasks: make(map[*Task]int), offers: make(map[string]int), spared: make(map[int]bool)}
 }
 
 func (o *orphans) close() {
@@ -75,6 +82,7 @@ func (o *orphans) end(t *Task) bool {
 	}
 	o.mu.Lock()
 	delete(o.tasks, t)
+	delete(o.spared, t.pid)
 	o.mu.Unlock()
 	if len(o.list()) == 0 {
 		return true
@@ -90,6 +98,52 @@ func (o *orphans) retryEnd() {
 	if o != nil && len(o.list()) > 0 {
 		o.endOwnerless()
 	}
+}
+
+// maxSpared leaves room for real orphans in the one page of children that list reads.
+const maxSpared = 400
+
+// expectStandby makes sweeps spare one orphan whose standard input is the socket, as /proc names it.
+func (o *orphans) expectStandby(socket string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.offers[socket] = 0
+}
+
+// spareIfStandby reports whether the orphan is an expected standby, which list leaves out from then on.
+func (o *orphans) spareIfStandby(pid int) bool {
+	socket, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/fd/0")
+	if err != nil {
+		return false
+	}
+	if group, err := syscall.Getpgid(pid); err != nil || group != pid {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if found, ok := o.offers[socket]; !ok || found != 0 || len(o.spared) >= maxSpared {
+		return false
+	}
+	o.offers[socket], o.spared[pid] = pid, true
+	return true
+}
+
+// takeStandby undoes expectStandby, and returns the PID of the standby; 0: there is none.
+func (o *orphans) takeStandby(socket string) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	pid := o.offers[socket]
+	delete(o.offers, socket)
+	return pid
+}
+
+// killStandby blocks until the standby is gone.
+func (o *orphans) killStandby(pid int) {
+	_ = syscall.Kill(pid, syscall.SIGKILL) // it may have left its group
+	killAndReap(pid)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.spared, pid)
 }
 
 // list returns the pids of the orphans.
@@ -109,8 +163,10 @@ func (o *orphans) list() []int {
 	if n == len(buf) {
 		words = words[:len(words)-1] // it may be cut
 	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	for _, word := range words {
-		if pid, err := strconv.Atoi(string(word)); err == nil {
+		if pid, err := strconv.Atoi(string(word)); err == nil && !o.spared[pid] {
 			pids = append(pids, pid)
 		}
 	}
@@ -138,6 +194,10 @@ func (o *orphans) endOwnerless() bool {
 			}
 			if killed[pid] {
 				left = true
+				continue
+			}
+			isStandby := o.spareIfStandby(pid)
+			if isStandby {
 				continue
 			}
 			if owners == nil {
@@ -182,6 +242,9 @@ func (o *orphans) runningTasks(deadline time.Time) []processInfo {
 			list = append(list, processInfo{})
 		} else if p, ok := readProcessInfo(pid); ok {
 			list = append(list, p)
+			if t.standby != nil { // /proc shows the variables of the task that it was forked from
+				list = append(list, processInfo{start: p.start, task: taskNamedBy(slices.Values(t.standby.taskEnv))})
+			}
 		}
 	}
 	return list
@@ -208,19 +271,25 @@ func readProcessInfo(pid int) (processInfo, bool) {
 	if err != nil {
 		return p, true
 	}
+	p.task = taskNamedBy(strings.SplitSeq(string(env), "\x00"))
+	return p, true
+}
+
+// taskNamedBy returns the processInfo.task for an environment.
+func taskNamedBy(env iter.Seq[string]) string {
 	var found [3]string
 	some := false
-	for item := range bytes.SplitSeq(env, []byte{0}) {
+	for item := range env {
 		for i, name := range taskVariables {
-			if value, ok := strings.CutPrefix(string(item), name); ok {
+			if value, ok := strings.CutPrefix(item, name); ok {
 				found[i], some = value, true
 			}
 		}
 	}
-	if some {
-		p.task = strings.Join(found[:], "/")
+	if !some {
+		return ""
 	}
-	return p, true
+	return strings.Join(found[:], "/")
 }
 
 // ownedBy reports whether one of the tasks started the process, or may have: the task is at least as

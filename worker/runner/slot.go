@@ -26,6 +26,8 @@ type Slot struct {
 	pipes  pipes // of the task that runs
 	cgroup slotCgroup
 	cpu    cpuHold
+	// standby is what the current or last task may leave for the next; nil: nothing.
+	standby *standby
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
 	// starter is set while a process is being started in an image, and beside and plain are for its Program.
@@ -40,6 +42,7 @@ var openSlots atomic.Int32
 // Close unpins the goroutine. No task of the slot may be running.
 func (s *Slot) Close() {
 	openSlots.Add(-1)
+	s.standby.dismiss()
 	s.pipes.closeSpares()
 	LeaveCPU()
 	s.cgroup.removeSpare()
@@ -65,6 +68,10 @@ func (s *Slot) Run(spec *Spec, started func(*Task)) Result {
 func (s *Slot) Start(spec *Spec) (*Task, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
+	}
+	if s.standby != nil && !s.standby.runsProgramOf(spec) {
+		s.standby.dismiss() // before the sandbox is cleared for another job
+		s.standby = nil
 	}
 	// Other tasks are not forked by this thread or by package vfork, or have output to copy at once.
 	holdsCPU := s.cpu.beforeStart(time.Now(), spec.Sharing.Name == "" && spec.Limits == Limits{} && !spec.Host && spec.Stdout != 0 && !s.pipes.busy)
@@ -140,19 +147,24 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		t.env, t.dir = slices.Clone(s.attr.Env), s.attr.Dir
 	}
 	s.r.orphans.begin(t)
-	if limits == (Limits{}) {
+	resumed := spec.StandbyKey != "" && s.startFromStandby(t, spec)
+	switch {
+	case resumed:
+	case limits == (Limits{}):
 		t.startedAt = time.Now()
 		s.plain = !spec.Host && sharer == nil
 		t.pid, err = s.fork(spec, 0)
 		s.plain = false
-	} else {
+	default:
 		err = s.startLimited(t, spec, limits)
 	}
+	t.standby.closeTaskEnd()
 	s.leave(spec)
 	s.attr.Env = nil
 	if err != nil {
 		t.pipes.close()
 		s.r.orphans.end(t)
+		t.standby.dismiss()
 		return nil, startError(spec, err)
 	}
 	t.pipes.closeWriteEnds()
@@ -170,6 +182,19 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		s.r.sampler.taskStarted()
 	}
 	return t, nil
+}
+
+// startFromStandby lets t leave a standby, and reports whether that of the last task has become its process.
+func (s *Slot) startFromStandby(t *Task, spec *Spec) bool {
+	last := s.standby
+	defer last.dismiss()
+	s.standby = offerStandby(s.r.orphans, spec, &s.attr)
+	t.standby = s.standby
+	if last == nil || t.standby == nil {
+		return false
+	}
+	t.groupOwner = &s.cgroup
+	return last.becomeTask(t, &s.attr)
 }
 
 // openNamedPipe does not wait for the other end, and opens nothing but a pipe: the task may have another user.

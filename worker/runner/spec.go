@@ -100,6 +100,9 @@ type Spec struct {
 	// Container, if set, is the image in which the task runs. Path is then a path in the image, or a bare
 	// name to look for in the PATH of Env. Dir and Shown keep their paths there.
 	Container *Container
+	// StandbyKey, if set, lets the task leave a standby for the slot's next task with the same key: see the package
+	// comment. The task may then get a socket in place of Stdin. It has no effect with Container or Sharing.
+	StandbyKey string
 }
 
 // Sharing identifies tasks that run in one sandbox: the ranks of a multi-node job on this worker. The zero

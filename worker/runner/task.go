@@ -21,9 +21,10 @@ type Task struct {
 	groupOwner *slotCgroup // takes group back
 	pipes      *pipes      // nil: none
 	orphans    *orphans
-	sharer     Sharer  // nil: it does not share its sandbox
-	starter    Starter // nil: it runs in no image
-	holdsCPU   bool    // the thread of its slot does: see cpuHold
+	standby    *standby // that it may leave; nil: none
+	sharer     Sharer   // nil: it does not share its sandbox
+	starter    Starter  // nil: it runs in no image
+	holdsCPU   bool     // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	grace      time.Duration
 	stopSignal syscall.Signal
@@ -230,7 +231,8 @@ func (t *Task) wait() Result {
 		}
 	}
 	var group cgroupEnd
-	if t.group != nil {
+	groupIsKept := t.standby.keep(t.group, sentKill || res.Stragglers)
+	if t.group != nil && !groupIsKept {
 		group = t.groupOwner.release(t.group, sentKill)
 		res.Stragglers = res.Stragglers || group.stragglers
 	}

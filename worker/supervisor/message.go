@@ -51,7 +51,7 @@ func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	m.PermitsRenewed, m.PermitTtlNs = int64(s.PermitsRenewed), int64(s.PermitTTL)
 	m.Path, m.Dir, m.ShownPaths, m.AllowBeside = p.Path, p.Dir, p.Shown, p.Host
 	m.CpuMilli, m.MemoryBytes, m.HiddenDevices = p.Limits.CPUMilli, p.Limits.MemoryBytes, p.Limits.Hidden
-	m.SampleMemory, m.NamedPipes = p.Limits.SampleMemory, p.NamedPipes
+	m.SampleMemory, m.NamedPipes, m.StandbyKey = p.Limits.SampleMemory, p.NamedPipes, p.StandbyKey
 	m.TimeoutNs, m.GraceNs, m.MaxOutputBytes = int64(p.Timeout), int64(p.Grace), p.MaxOutput
 	m.SharedSandbox, m.SandboxSharers = p.Sharing.Name, uint32(p.Sharing.Tasks)
 	m.Container, m.StopSignal = containerToProto(p.Container), uint32(p.StopSignal)
@@ -73,6 +73,7 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Timeout: time.Duration(m.GetTimeoutNs()), Grace: time.Duration(m.GetGraceNs()), MaxOutput: m.GetMaxOutputBytes(),
 			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
 			Container: containerFromProto(m.GetContainer()), StopSignal: syscall.Signal(m.GetStopSignal()), NamedPipes: m.GetNamedPipes(),
+			StandbyKey: m.GetStandbyKey(),
 		},
 	}
 	return nil
