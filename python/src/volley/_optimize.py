@@ -17,9 +17,11 @@ from typing import Any
 from ._errors import VolleyError
 from ._executor import Executor
 from ._job import Job
+from ._objective import check_objective, optimize_objective
 from ._results import Results
 from ._sending import name_function, scratch_folder
 from ._sweep import check_parameters
+from ._trial_guard import guard_trials
 from ._worker import run_trial
 
 # How often the metrics of trials that are jobs are read. Workers send them no more often.
@@ -29,7 +31,7 @@ _POLL_SECONDS = 1
 def optimize(
     study: Any,
     fn: Callable[..., Any],
-    space: Mapping[str, Any],
+    space: Mapping[str, Any] | None = None,
     *,
     trials: int,
     workers: int | None = None,
@@ -37,19 +39,26 @@ def optimize(
     catch: tuple[type[Exception], ...] = (),
     **needs: Any,
 ) -> None:
-    """Run `trials` more trials of a study as fn(**params), `workers` at once, with the `needs` of an Executor.
+    """Run `trials` more trials of a study as fn(trial), `workers` at once, with the `needs` of an Executor.
 
+    With a `space` of distributions, the call is fn(**params) instead, and the rest of this text applies.
     The value of a trial is what `fn` returns, or else last reports; `metric` chooses among several names. As in Optuna,
     an exception fails its trial, and ends the search unless `catch` has its class. The study's pruner judges the reports,
     and volley.Stopped is raised in a trial that it gives up.
     """
+    if space is None:
+        check_objective(fn, metric)
+        with guard_trials(study) as guarded, Executor(workers, **{"name": name_function(fn), **needs}) as executor:
+            optimize_objective(guarded, fn, executor, trials, catch)
+        return
     check_parameters(fn, space)
     with (
+        guard_trials(study) as guarded,
         scratch_folder("/tmp") as folder,
         socket.create_server(f"{folder}/reports", family=socket.AF_UNIX, backlog=socket.SOMAXCONN) as listener,
         Executor(workers, **{"name": name_function(fn), **needs}) as executor,
     ):
-        search = _Search(study, metric, executor, listener)
+        search = _Search(guarded, metric, executor, listener)
         try:
             while trials > 0 or search.running:
                 while trials > 0 and len(search.running) < executor._max_workers:
