@@ -38,9 +38,18 @@ def run_app(*overrides):
     return subprocess.run(command, capture_output=True, text=True)
 
 
-def test_multirun():
+@pytest.mark.parametrize("script", [True, False])
+def test_multirun(script):
     ended = run_app(
-        "x=1,2", "net/size=small", "+list=[1,{a:b}]", "+text='a {b}'", "+index=inf", "+w=${x}", "~z", "+hydra.launcher.job.name=mine"
+        f"hydra.launcher.script={script}",
+        "x=1,2",
+        "net/size=small",
+        "+list=[1,{a:b}]",
+        "+text='a {b}'",
+        "+index=inf",
+        "+w=${x}",
+        "~z",
+        "+hydra.launcher.job.name=mine",
     )
     assert (ended.returncode, ended.stderr) == (0, "")
     assert [(row["x"], row["value"]) for row in volley.job("mine").results()] == [(1, 4), (2, 2)]
@@ -55,3 +64,42 @@ def test_failed_run(x, message):
     assert ended.returncode == 1
     assert message in ended.stderr
     assert [row["state"] for row in volley.job("app").results()] == ["FAILED", "SUCCEEDED"]
+
+
+RANKS = """
+import dataclasses, enum, os, subprocess, sys, threading, hydra
+from hydra.core.config_store import ConfigStore
+from hydra.core.hydra_config import HydraConfig
+sys.argv = [word for word in sys.argv if word != "--own"]
+os.environ["ROOT"], LOCK, SHELL_VALUE = "here", threading.Lock(), os.environ["FROM_SHELL"]
+Color = enum.Enum("Color", "RED BLUE")
+@dataclasses.dataclass
+class Config:
+    color: Color = Color.RED
+    root: str = "${oc.env:ROOT}"
+ConfigStore.instance().store("other", Config)
+
+@hydra.main(version_base="1.3")
+def main(config):
+    run = HydraConfig.get()
+    with LOCK, open(run.runtime.output_dir + "/seen", "a") as file:
+        print(config.color is Color.BLUE, config.root, SHELL_VALUE, run.job.num, file=file)
+    if "LOCAL_RANK" not in os.environ:
+        os.environ["LOCAL_RANK"] = "0"
+        subprocess.Popen([sys.executable, *sys.argv, f"hydra.run.dir='{run.run.dir}'"])
+
+if __name__ == "__main__":
+    main()
+    print("after", file=open("ends", "a"))
+"""
+
+
+@pytest.mark.parametrize("start", [["ranks.py"], pytest.param(["-m", "ranks"], marks=pytest.mark.long)])
+def test_run_is_a_script_that_can_start_itself_again(start, monkeypatch):
+    monkeypatch.setenv("FROM_SHELL", "given")
+    Path("ranks.py").write_text(RANKS)
+    command = [sys.executable, *start, "--own", "-cn", "other", "-m", "hydra/launcher=volley", "hydra.sweep.dir=out", "color=BLUE"]
+    ended = subprocess.run(command, capture_output=True, text=True)
+    assert (ended.returncode, ended.stderr) == (0, "")
+    assert Path("out/0/seen").read_text() == "True here given 0\n" * 2
+    assert Path("ends").read_text() == "after\n" * 2  # the launch and the second rank

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tasks see the state of the script's modules, and values that pickle would change."""
 
+import importlib
 import random
 import subprocess
 import sys
@@ -11,7 +12,8 @@ import numpy
 import pytest
 
 from volley._pickling import dumps, loads
-from volley._settings import find_settings, warn_of_environment
+from volley._settings import find_settings
+from volley._sources import warn_of_environment
 
 CONFIG = """
 import argparse, os, threading
@@ -63,7 +65,42 @@ for reused in 0, 1:
     assert [model.read()] == list(volley.map(model.read, [0]))
     assert volley.job("read").progress.reused == reused
 """
-    assert "Warning" not in run_script(script)
+    warned = [line for line in run_script(script).splitlines() if "Warning" in line]
+    assert warned and all("the changes to config._loaded_by: " in line for line in warned)
+
+
+GUARDED = "def change(new):\n    global X\n    if new != X: X = new\n"
+ON_FIRST_USE = "def load():\n    global X, done\n    if not done: X, done = 5, True\n"
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("source", "change", "sent", "named"),
+    [
+        ("X = 1\n" + GUARDED, "change(10)", {"X"}, ""),
+        ("X = None\n" + GUARDED, "change(10)", {"X"}, ""),
+        ("X, done = 1, False\n" + ON_FIRST_USE, "load()", {"X", "done"}, ""),
+        ("X, done = None, False\n" + ON_FIRST_USE, "load(); Y = 2", {"Y"}, "tuned.X, tuned.done"),
+        ("X, done = None, False\n" + ON_FIRST_USE + GUARDED, "change(10)", {"X"}, ""),
+        ("import threading\nX = None\n" + GUARDED, "change(threading.Lock()); Y = 2", {"Y"}, "tuned.X"),
+        ("import numpy\nX, Y = numpy.ones(2), numpy.ones(2)", "X[0] = 2", {"X"}, ""),
+        ("class Options: __slots__ = ['rate']\nX, Y = Options(), Options()", "X.rate = 2", {"X"}, ""),
+    ],
+)
+def test_change_is_sent_or_named(source, change, sent, named, monkeypatch, recwarn):
+    Path("tuned.py").write_text(source)
+    monkeypatch.syspath_prepend(Path.cwd())
+    try:
+        exec(change, vars(importlib.import_module("tuned")))
+        assert {place[1] for place in find_settings(["tuned"], {})} == sent
+    finally:
+        del sys.modules["tuned"]
+    assert [str(warning.message).split(":")[0] for warning in recwarn] == [f"tasks do not see the changes to {named}"] * bool(named)
+
+
+def test_change_before_the_import_of_volley_is_named():
+    script = "import config\nconfig.settings.lr = 2\nfrom volley._settings import find_settings\nfind_settings(['config'], {})"
+    assert "config.settings before `import volley`" in run_script(script)
 
 
 def test_executor_follows_the_script():
@@ -90,14 +127,18 @@ with volley.Executor(1, initializer=config.set_mode, initargs=[3]) as pool:
 config.guard = threading.Lock()
 volley.Executor(1, initializer=config.load)
 """
-    assert "do not see the changes to config._mode, config.guard" in run_script(script)
+    assert "do not see the changes to config._loaded_by, config._mode, config.guard" in run_script(script)
 
 
 def test_environment_that_is_read_but_not_passed_is_named(monkeypatch):
-    for name in "ABC":
+    for name in "A", "B", "C", "HF_HOME":
         monkeypatch.setenv(name, "1")
     with pytest.warns(UserWarning, match=r"passEnv=\['A', 'B'\]"):
-        warn_of_environment("getenv('A') ${oc.env:B,1} environ['C'] environ.get('HOME') getenv('NOT_SET')", [], {"secrets": ["C"]})
+        warn_of_environment(
+            "getenv('A') ${oc.env:B,1} environ['C'] environ.get('HOME') getenv('NOT_SET') getenv('HF_HOME')",
+            [],
+            {"secrets": ["C"], "passEnv": ["HF_*"]},
+        )
 
 
 def test_random_state_is_not_copied_silently():

@@ -32,8 +32,9 @@ from ._job import Job, start
 from ._pickling import RemoteError, Uses, dumps
 from ._progress import print_message
 from ._sending import Shipment, scratch_folder, to_job_keys
-from ._settings import attach_settings, find_settings, find_sources, follow_script
+from ._settings import attach_settings, find_settings, follow_script
 from ._snapshots import reloads, watch_modules
+from ._sources import find_sources
 from ._worker import run_chunk, run_remote_call, unpack_outcome
 
 P = ParamSpec("P")

@@ -30,8 +30,10 @@ from ._errors import VolleyError
 from ._follower import EventHandler
 from ._job import Job, start
 from ._pickling import dumps
-from ._settings import attach_settings, find_settings, warn_of_environment
+from ._preload_list import list_preloads
+from ._settings import attach_settings, find_settings
 from ._snapshots import Place, watch_modules
+from ._sources import warn_of_environment
 from ._survey import Survey
 from ._task import in_task
 from ._worker import EXIT_CANNOT_LOAD
@@ -88,10 +90,10 @@ def name_function(function: Any) -> str:
 class Shipment:
     """A function on its way to tasks."""
 
-    def __init__(self, function: object) -> None:
+    def __init__(self, function: object, *, may_fork: bool = False) -> None:
         if not callable(function):
             raise TypeError(f"want a function or a class, not a {type(function).__name__}")
-        self.survey, self._function = Survey(), function
+        self.survey, self._function, self._may_fork = Survey(), function, may_fork
         try:
             self._digest = self.survey.digest(function)
         except (TypeError, pickle.PicklingError) as error:
@@ -125,6 +127,8 @@ class Shipment:
             "function.pickle": self._pickle_with(entry, workdir, settings),
             "volley_function_uses.py": program.encode(errors="replace"),
         }
+        if self._may_fork:
+            files["preload"] = "\n".join(list_preloads(program, self.survey.modules)).encode()
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
         with _staged(files):
             job = start(keys, fresh=bool(fresh), on=on, operation=operation, on_event=on_event)

@@ -3,38 +3,25 @@
 
 from __future__ import annotations
 
-import ast
-import collections
 import contextlib
 import functools
 import importlib
 import os
-import re
 import sys
 import warnings
 from collections.abc import Container, Iterable, Mapping
-from pathlib import Path
 from types import ModuleType
-from typing import Any, NamedTuple
+from typing import Any
 
 from ._pickling import dumps
 from ._snapshots import SCALARS, Absent, Place, WatchingLoader, changed_before_imports, find_changes, get_members, reloads, snapshots
+from ._sources import Source, find_early_changes, find_sources
 
 _MAX_MODULE_BYTES = 10_000_000
-_READS_VARIABLE = r"""(?:(?:environ\[|environ\.get\(|getenv\()["']|oc\.env:)(\w+)"""
-# No underscore after the prefix: volley would find it in the runtime, and take every function to read its index and size.
-_UNREPORTED = r"TERM|PATH|HOME|LANG|LC_ALL|TZ|USER|LOGNAME|TMPDIR|PYTHONPATH|OMP_NUM_THREADS|VOLLEY.*|.*_VISIBLE_DEVICES"
 _TASK_ENVIRONMENT = dict(os.environ)
 
 # In a task: what the settings of the last call have replaced, by place.
 _replaced: dict[Place, Any] = {}
-
-
-class _Source(NamedTuple):
-    environment: list[str]  # the environment variables that it reads
-    imported: set[str]  # the words of its lines that import
-    literals: dict[str, Any]  # the variables that an import leaves at a literal
-    lazy: set[str]  # those that a function tests and then sets, which each process must do for itself
 
 
 class _Deferred(functools.partial):  # type: ignore[type-arg]
@@ -54,24 +41,37 @@ def find_settings(modules: Iterable[str], variables: Mapping[str, object], skipp
     for name, source in find_sources(modules).items():
         if name in skipped:
             continue
-        members, changes = vars(snapshots[name][name,][0]), dict(find_changes(name))
+        members, at_import = vars(snapshots[name][name,][0]), snapshots[name][name,][1]
+        changes = dict(find_changes(name))
         if not isinstance(members.get("__loader__"), WatchingLoader):  # it may have been changed before its snapshot
-            changes |= {(name, key): members[key] for key, old in source.literals.items() if repr(members.get(key, old)) != repr(old)}
-            changed_before_imports.update(changes.keys() - dict(find_changes(name)).keys())
-        changes = {place: value for place, value in changes.items() if place[1] not in source.lazy}
-        try:
-            if changes and len(dumps(changes)) > _MAX_MODULE_BYTES:
-                raise ValueError("they have more than 10 MB")
-            settings |= changes
-        except Exception as error:  # a part of them might not make sense alone
-            names = ", ".join(sorted({f"{name}.{place[1]}" for place in changes}))
-            warnings.warn(f"tasks do not see the changes to {names}: {error}", stacklevel=2)
+            early = {(name, key): members[key] for key in find_early_changes(name, source)}
+            changed_before_imports.update(early.keys() - changes.keys())
+            changes, at_import = changes | early, at_import | source.literals
+        settings |= _choose_sent_changes(changes, source, at_import) if changes else {}
         for key, value in members.items():
             if id(value) in copied:
                 settings[name, key] = value  # after `from config import options`, both must still mean one object
             if type(value).__name__ == "Namespace":  # its import parses the command line
                 settings = {("sys", "argv"): sys.argv, **settings}
     return settings
+
+
+def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: dict[str, Any]) -> dict[Place, Any]:
+    """Return the changes to one module that tasks get, and name all others in a warning."""
+    caches = [group for group in source.lazy if any(at_import.get(key) is None for key in group) and not group & source.settable]
+    reason = "the module sets that on first use, so each process makes its own; pass a setting as an argument"
+    for dropped in set().union(*caches), set().union(*source.lazy):
+        sent = {place: value for place, value in changes.items() if place[1] not in dropped}
+        try:
+            if len(dumps(sent)) > _MAX_MODULE_BYTES:
+                raise ValueError("they have more than 10 MB")
+            break
+        except Exception as error:  # any other part of them might not make sense alone
+            sent, reason = {}, str(error)
+    if len(sent) < len(changes):
+        names = ", ".join(sorted({f"{place[0]}.{place[1]}" for place in changes.keys() - sent.keys()}))
+        warnings.warn(f"tasks do not see the changes to {names}: {reason}", stacklevel=3)
+    return sent
 
 
 def attach_settings(value: object, settings: dict[Place, Any], *, is_temporary: bool = False) -> object:
@@ -123,56 +123,3 @@ def _replace_member(place: Place, new: Any) -> Any:
     else:
         members[key] = new
     return old
-
-
-def warn_of_environment(text: str, modules: Iterable[str], keys: Mapping[str, Any]) -> None:
-    """Name the script's environment variables that a text or these modules read. They may be secrets, so none is sent unasked."""
-    read = set(re.findall(_READS_VARIABLE, text)).union(*(source.environment for source in find_sources(modules).values()))
-    given = re.findall(r"\w+", repr([keys.get(key) for key in ("env", "passEnv", "secrets")]))
-    missing = sorted({name for name in read if name in os.environ and name not in given and not re.fullmatch(_UNREPORTED, name)})
-    if missing:
-        warnings.warn(f"tasks do not get the script's environment: give passEnv={missing}, or secrets= for a key", stacklevel=2)
-
-
-def find_sources(modules: Iterable[str]) -> dict[str, _Source]:
-    """Return the local modules among these, and those that they may import."""
-    words = {word for name in modules for word in name.split(".")}
-    found: dict[str, _Source] = {}
-    while names := [name for name in snapshots.keys() - found.keys() if name in sys.modules and words.issuperset(name.split("."))]:
-        for name in names:
-            found[name] = _parse_source(snapshots[name][name,][0].__file__, len(reloads))
-            words |= found[name].imported
-    return dict(sorted(found.items()))
-
-
-@functools.lru_cache(4096)
-def _parse_source(file: str, reload_count: int) -> _Source:
-    try:
-        tree = ast.parse(Path(file).read_bytes())
-    except (OSError, SyntaxError):  # edited since
-        tree = ast.parse("")
-    text, lazy = ast.unparse(tree), set()
-    for function in [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]:
-        declared = {name for node in function.body if isinstance(node, ast.Global) for name in node.names}
-        tests = [ast.unparse(node.test) for node in ast.walk(function) if declared and isinstance(node, ast.If)]
-        if declared.intersection(re.findall(r"\w+", " ".join(tests))):
-            lazy |= declared
-        function.body = []  # leaves what an import runs
-    imported = {word for line in text.splitlines() if "import" in line for word in re.findall(r"\w+", line)}
-    return _Source(re.findall(_READS_VARIABLE, text), imported, _find_literals(tree), lazy)
-
-
-def _find_literals(tree: ast.Module) -> dict[str, Any]:
-    uses = collections.Counter((node.id, type(node.ctx)) for node in ast.walk(tree) if isinstance(node, ast.Name))
-    literals: dict[str, Any] = {}
-    for statement in tree.body:
-        match statement:
-            case ast.ImportFrom(names=[ast.alias("*")]):  # may override any of them
-                literals.clear()
-            case ast.Assign([ast.Name(name)], literal) | ast.AnnAssign(ast.Name(name), _, ast.expr() as literal):
-                with contextlib.suppress(ValueError):
-                    value = ast.literal_eval(literal)
-                    may_be_registry = isinstance(value, dict | list | set) and (not value or uses[name, ast.Load])
-                    if uses[name, ast.Store] == 1 and not may_be_registry:
-                        literals[name] = value
-    return literals

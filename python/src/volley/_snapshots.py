@@ -7,11 +7,12 @@ What differs later is the script's doing. The rest, such as a device or a path b
 from __future__ import annotations
 
 import operator
+import pickle
 import re
 import sys
 from collections.abc import Iterator
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from types import FunctionType, ModuleType
+from types import FrameType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
 # A module's name, then attributes and keys. A final ... stands for all members of a list or set.
@@ -20,18 +21,25 @@ Place = tuple[Any, ...]
 SCALARS = (str, bytes, int, float, bool, type(None))
 # Values that lie deeper, or in a larger container, are only compared by identity.
 _MAX_DEPTH, _MAX_MEMBERS = 8, 1000
+# Types of libraries that often hold settings. Others are not pickled: that could run any code at each import.
+_PICKLED_TYPES = ("ndarray", "deque", "bytearray", "DictConfig", "ListConfig", "ConfigDict", "ConfigParser")
+_MAX_PICKLED_BYTES = 100_000
 
 # By module and place: an object, and a copy of its members.
 snapshots: dict[str, dict[Place, tuple[Any, Any]]] = {}
 changed_before_imports: set[Place] = set()
 reloads: list[str] = []
+# By module and place: an object whose members cannot be listed, and its pickle.
+_pickled: dict[str, dict[Place, tuple[Any, bytes]]] = {}
+# The file and line of the script that has imported volley.
+first_watched_at: list[Any] = []
 
 
 class Absent:
     """The value of a member that was deleted."""
 
 
-def _is_local(file: str | None) -> bool:
+def is_local(file: str | None) -> bool:
     return bool(file and file.endswith(".py") and not re.search(r"/(python3\.\d+t?|(site|dist)-packages)/|/volley(_launcher)?/_", file))
 
 
@@ -45,7 +53,7 @@ def _read_members(holder: Any) -> Any:
 
 
 def _take_snapshot(name: str, module: ModuleType) -> None:
-    found, seen = {}, set()
+    found, pickled, seen = {}, {}, set()
     pending: list[tuple[Place, Any]] = [((name,), module)]
     for place, holder in pending:
         members = _read_members(holder)
@@ -56,7 +64,30 @@ def _take_snapshot(name: str, module: ModuleType) -> None:
                 if id(value) not in seen and not str(key).startswith("__") and _holds_settings(value, name):
                     seen.add(id(value))
                     pending.append(((*place, key), value))
-    snapshots[name] = found
+                elif data := _pickle_opaque_value(value, name):
+                    pickled[(*place, key)] = value, data
+    snapshots[name], _pickled[name] = found, pickled
+
+
+def _pickle_opaque_value(value: Any, module: str) -> bytes:
+    """Return nothing unless it is small, and of _PICKLED_TYPES or a local class with slots."""
+    kind = type(value)
+    has_slots = kind.__dictoffset__ == 0 and (kind.__module__ == module or kind.__module__ in snapshots)
+    if not has_slots and kind.__name__ not in _PICKLED_TYPES:
+        return b""
+    parts: list[bytes] = []
+
+    def write_part(part: bytes) -> None:
+        if sum(map(len, parts)) + memoryview(part).nbytes > _MAX_PICKLED_BYTES:
+            raise OverflowError
+        parts.append(bytes(part))
+
+    try:
+        if kind.__name__ != "ndarray" or value.nbytes <= _MAX_PICKLED_BYTES:  # a mapped file is not read
+            pickle.dump(value, SimpleNamespace(write=write_part), protocol=5)
+    except Exception:
+        return b""
+    return b"".join(parts)
 
 
 def _holds_settings(value: Any, module: str) -> bool:
@@ -68,6 +99,9 @@ def _holds_settings(value: Any, module: str) -> bool:
 
 
 def find_changes(module: str) -> Iterator[tuple[Place, Any]]:
+    for place, (value, data) in _pickled[module].items():
+        if _pickle_opaque_value(value, module) != data:
+            yield place, value
     for place, (holder, before) in snapshots[module].items():
         now = _read_members(holder)
         if isinstance(before, list):
@@ -90,7 +124,7 @@ class WatchingLoader(SourceFileLoader):
     @classmethod
     def find_spec(cls, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
         spec = PathFinder.find_spec(name, path, target)
-        if spec and type(spec.loader) is SourceFileLoader and _is_local(spec.origin):
+        if spec and type(spec.loader) is SourceFileLoader and is_local(spec.origin):
             spec.loader = cls(name, spec.loader.path)
         return spec
 
@@ -111,7 +145,11 @@ def watch_modules() -> None:
     """Take snapshots of the local modules that have none, and of those to come."""
     if WatchingLoader not in sys.meta_path and PathFinder in sys.meta_path:
         sys.meta_path.insert(sys.meta_path.index(PathFinder), WatchingLoader)
+        frame: FrameType | None = sys._getframe()
+        while frame and frame.f_globals.get("__name__") != "__main__":
+            frame = frame.f_back
+        first_watched_at[:] = [frame.f_code.co_filename, frame.f_lineno] if frame else []
     for name, module in sys.modules.copy().items():
         is_new = type(module) is ModuleType and name not in snapshots and not name.startswith("__")
-        if is_new and _is_local(vars(module).get("__file__")) and not getattr(module.__spec__, "_initializing", False):
+        if is_new and is_local(vars(module).get("__file__")) and not getattr(module.__spec__, "_initializing", False):
             _take_snapshot(name, module)

@@ -29,15 +29,17 @@ def sweep(
     points: int | None = None,
     seed: int | None = None,
     exclude: str | None = None,
+    fork: bool = True,
     **needs: Any,
 ) -> Job:
     """Call fn(**point) for each point that is not done yet, and return at once. The job ends with the script, so wait for it.
 
     `params` is as in a job file, or a list of points. `metric` is "min NAME" or "max NAME". A dict that `fn` returns
     becomes columns of the results; any other value is the metric, or the column `value`.
+    With `fork`, trials are forked from a process that has imported their installed packages, where that is safe.
     `needs` are cpu, memory, gpu, retries, on, fresh, version and python, and keys of a job file such as name and inputs.
     """
-    shipment = Shipment(fn)
+    shipment = Shipment(fn, may_fork=fork)
     space: dict[str, Any] = {"sampler": sampler, "params": params, "points": points, "seed": seed, "exclude": exclude}
     if not isinstance(params, Mapping):
         space |= {"sampler": "list", "params": None, "points": list(params)}

@@ -51,6 +51,11 @@ def _exit_unless_loaded() -> Iterator[None]:
 
 
 def main(path: str) -> None:
+    preload_list = Path(path).with_name("preload")
+    if preload_list.exists():
+        from ._standby import preload_and_fork
+
+        preload_and_fork(preload_list)
     with _exit_unless_loaded():
         entry, function, classes, workdir = TaskUnpickler(Path(path).read_bytes()).load()
         os.chdir(workdir or ".")

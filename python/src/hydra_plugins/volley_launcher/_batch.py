@@ -18,11 +18,14 @@ from hydra.core.utils import JobReturn, JobStatus, configure_log, filter_overrid
 
 import volley
 from volley._pickling import Failure, dumps, loads
-from volley._settings import attach_settings, find_settings, warn_of_environment
+from volley._sending import name_function
+from volley._settings import attach_settings, find_settings
+from volley._sources import parse_source, warn_of_environment
 from volley._survey import Survey
 
 from . import VolleyLauncher
-from ._task import run_task
+from ._script import find_script, list_own_variables, list_script_classes, to_single_run_argv
+from ._task import run_script, run_task
 
 log = logging.getLogger(__name__)
 
@@ -30,6 +33,9 @@ log = logging.getLogger(__name__)
 _BOOTSTRAP = "import pickle, sys; f = open(sys.argv[1], 'rb'); sys.path = pickle.load(f); sys.exit(pickle.load(f)(f, int(sys.argv[2])))"
 # No parameter can have these names, so their columns end in an underscore.
 _RESERVED = ("index", "attempt", "job", "size", "records", "first", "count", "args", "job_num")
+
+# A script that is started again gets only as far as its first sweep.
+_first_launcher: VolleyLauncher | None = None
 
 
 def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_number: int) -> list[JobReturn]:
@@ -44,7 +50,6 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
     folder = Path(tempfile.mkdtemp(prefix=".launcher-", dir=hydra.sweep.dir)).absolute()
     with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
         pickle.dump(sys.path, file)
-        pickle.dump(run_task, file)
         file.write(_pickle_runs(launcher, runs))
     job = volley.run(_describe_sweep(launcher, file.name, runs), fresh=True, check=False, on=launcher.settings.pool)
     log.info("%s", job.summary.rstrip())
@@ -52,17 +57,31 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
 
 
 def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
-    """Compose the configs now: their files may be edited while runs wait."""
+    """Return the function for tasks, then its data. Configs are composed now: their files may be edited while runs wait."""
+    global _first_launcher
     context, main, survey = launcher.hydra_context, vars(sys.modules["__main__"]), Survey()
     configs = {number: context.config_loader.load_sweep_config(launcher.config, overrides) for number, overrides in runs.items()}
     text = repr(configs)
+    targets = re.findall(r"'_target_': '([\w.]+)", text)
+    _first_launcher = _first_launcher or launcher
+    script = find_script() if launcher.settings.script and launcher is _first_launcher else None
+    classes = list_script_classes() if script else {}
+    pickled = {
+        number: (to_single_run_argv([*launcher.config.hydra.overrides.hydra, *runs[number]], number), dumps(config, classes))
+        for number, config in configs.items()
+    }
+    if script:
+        job = launcher.settings.job
+        given = {**job, "env": [job.get("env"), *script.environment, *list_own_variables()]}
+        warn_of_environment(text + Path(script.file).read_text(errors="replace"), [*targets, *parse_source(script.file).imported], given)
+        return pickle.dumps(run_script) + pickle.dumps((script, name_function(launcher.task_function), dumps(context, classes), pickled))
     # For `_target_: __main__.Model`. A spawned process imports the __file__.
     names = {name: main[name] for name in ("__file__", *re.findall(r"\b__main__\.(\w+)", text)) if name in main}
     survey.digest((launcher.task_function, names))
-    modules = survey.modules.union(re.findall(r"'_target_': '([\w.]+)", text))
+    modules = survey.modules.union(targets)
     warn_of_environment(text + survey.program(), modules, launcher.settings.job)
-    parts = context, launcher.task_function, Singleton.get_state(), names, {number: dumps(config) for number, config in configs.items()}
-    return dumps(attach_settings(parts, find_settings(modules, survey.variables)))
+    parts = context, launcher.task_function, Singleton.get_state(), names, pickled
+    return pickle.dumps(run_task) + dumps(attach_settings(parts, find_settings(modules, survey.variables)))
 
 
 def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]]) -> dict[str, Any]:
@@ -95,7 +114,7 @@ def _to_params(overrides: list[str]) -> dict[str, Any]:
 
 def _read_return(file: Path, overrides: list[str], task: str) -> JobReturn:
     try:
-        returned: JobReturn = loads(file.read_bytes())
+        returned: JobReturn = loads(file.read_bytes(), list_script_classes())
     except FileNotFoundError:
         returned = JobReturn(overrides=overrides, status=JobStatus.FAILED)
         returned.return_value = volley.VolleyError(f"task {task} has returned nothing: see `volley why {task}` and `volley logs {task}`")

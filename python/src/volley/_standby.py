@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lets the trials of a slot pay for their imports once.
+
+Before a trial loads its function, it forks a standby, which the worker later makes the slot's next trial. So no trial
+descends from a process that has run the user's code. worker/runner/doc.go describes the protocol.
+"""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import gc
+import io
+import os
+import signal
+import socket
+import stat
+import sys
+import zipimport
+from pathlib import Path
+from types import ModuleType
+
+from ._preloaded import Preloaded, fork_quietly
+
+_PR_SET_PDEATHSIG = 1
+
+
+def preload_and_fork(preload_list: Path) -> None:
+    """Return once in this process, and once in that of each later trial."""
+    if not stat.S_ISSOCK(os.fstat(0).st_mode):  # the worker takes no standby
+        return
+    worker = socket.socket(fileno=os.dup(0))
+    _redirect_to_null(0)
+    try:
+        import ctypes
+
+        prctl = ctypes.CDLL(None).prctl
+    except (ImportError, OSError):
+        prctl = None
+    if prctl is None or os.getpgrp() != os.getpid():  # later trials would miss the program that has started this one
+        worker.close()
+        return
+    kept_modules: dict[str, ModuleType] = {}
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(kept_modules))
+    atexit.register(_shorten_exit, kept_modules)  # before the libraries do, so that it runs after them
+    preloaded = Preloaded(preload_list.read_text("utf-8").splitlines())
+    is_safe = preloaded.is_safe_to_fork()
+    if is_safe:
+        kept_modules |= {name: module for name, module in preloaded.modules.items() if name.split(".")[0] not in sys.stdlib_module_names}
+    while is_safe:
+        folder = os.getcwd()
+        is_standby = _fork_standby(worker)
+        if not is_standby:
+            break
+        worker = _await_task(worker)
+        prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+        _move_import_paths(folder, os.getcwd())
+        sys.audit("volley.forked")
+        preloaded.renew()
+    worker.close()
+
+
+def _redirect_to_null(*descriptors: int) -> None:
+    with open(os.devnull, "r+b", buffering=0) as null:
+        for descriptor in descriptors:
+            os.dup2(null.fileno(), descriptor)
+
+
+def _fork_standby(worker: socket.socket) -> bool:
+    """Return whether this is the standby. A process in between makes it a child of the worker, and not of the trial."""
+    sys.stdout.flush()
+    sys.stderr.flush()
+    try:
+        between = fork_quietly()
+    except OSError:  # the next trial gets a new process
+        return False
+    if between:
+        os.waitpid(between, 0)
+        return False
+    with contextlib.suppress(BaseException):
+        os.dup2(worker.fileno(), 0)
+        _redirect_to_null(1, 2)
+        os.chdir("/")
+        standby = fork_quietly()
+        if not standby:
+            return True
+        os.setpgid(standby, standby)
+        worker.send(b"1")
+    os._exit(0)
+
+
+def _await_task(worker: socket.socket) -> socket.socket:
+    """Take over the log, folder and variables of the next task, and return its socket. Exit if none comes."""
+    descriptors: list[int] = []
+    with worker, contextlib.suppress(OSError):
+        worker.settimeout(None)
+        message, descriptors, _, _ = socket.recv_fds(worker, worker.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF), 3)
+    if not descriptors:
+        os._exit(0)
+    _redirect_to_null(0)
+    for stream in 1, 2:
+        os.dup2(descriptors[stream], stream)
+        os.close(descriptors[stream])
+    folder, *variables = message.split(b"\0")
+    os.chdir(folder)
+    for variable in [*variables, b"PWD=" + os.getcwdb()]:
+        name, is_set, value = variable.partition(b"=")
+        if is_set:
+            os.environb[name] = value
+        else:
+            os.environb.pop(name, None)
+    return socket.socket(fileno=descriptors[0])
+
+
+def _move_import_paths(old: str, new: str) -> None:
+    """Make the paths that Python has derived from the last task's folder lead into that of this task."""
+    main = vars(sys.modules["__main__"])
+    runtime = os.path.dirname(sys.modules["volley"].__path__[0])
+    own = [main["__file__"], os.path.dirname(runtime), runtime, f"{runtime}/volley"]
+    relative = [*os.environ.get("PYTHONPATH", "").split(os.pathsep), *(os.path.relpath(path, old) for path in own)]
+    moved = {os.path.normpath(os.path.join(old, path)): os.path.normpath(os.path.join(new, path)) for path in relative}
+    for paths in sys.path, sys.modules["volley"].__path__:
+        paths[:] = [moved.get(path, path) for path in paths]
+    for path in moved:
+        sys.path_importer_cache.pop(path, None)
+    getattr(zipimport, "_zip_directory_cache", {}).pop(runtime, None)  # or it would grow with each trial
+    main["__file__"] = moved[main["__file__"]]
+    if "multiprocessing.process" in sys.modules:
+        vars(sys.modules["multiprocessing.process"])["ORIGINAL_DIR"] = new
+
+
+def _shorten_exit(libraries: dict[str, ModuleType]) -> None:
+    """Hide the libraries from the interpreter, which would take longer to dismantle them than a short trial runs."""
+    for value in gc.get_objects():  # a library may be all that refers to a file of the trial
+        if type(value) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+            with contextlib.suppress(OSError, ValueError):
+                value.flush()
+    for name in libraries:
+        sys.modules.pop(name, None)
