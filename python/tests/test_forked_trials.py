@@ -142,3 +142,9 @@ def test_imports_are_found_through_local_modules(source, preloads, options):
     Path("nets/deep/first.py").write_text("from . import second")
     Path("nets/deep/second.py").write_text(source)
     assert list_preloads("def trial():\n    import nets.deep.first", set()) == preloads
+
+
+@pytest.mark.quick
+def test_import_after_a_change_of_the_environment_is_left_to_the_trial():
+    program = "import json, os, random\ndef trial():\n    import json\n    os.environ['A'] = '1'\n    import random"
+    assert list_preloads(program, {"json", "os", "random"}) == ["os", "json"]

@@ -9,9 +9,11 @@ from __future__ import annotations
 import ast
 import contextlib
 import importlib.util
+import itertools
 import re
 import sys
 import warnings
+from collections.abc import Iterable
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 
@@ -26,31 +28,40 @@ _PREPARES_IMPORTS = re.compile(
 
 def list_preloads(program: str, modules: set[str]) -> list[str]:
     """Return "MODULE NAME…" for the imports of a `Survey.program` and its local modules, whose `Survey.modules` are given."""
-    walker = _ImportWalker()
+    # Then only what is imported before the function's first other statement may be preloaded.
+    function_prepares = bool(_PREPARES_IMPORTS.search(program))
+    walker = _ImportWalker(only_certain=function_prepares)
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
-            for name in [name for name in sys.modules.copy() if name in modules]:  # in the script's order
-                walker.add_import(name, [], is_certain=True)
             tree = ast.parse(program)
             functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
-            walker.add_source(tree, "", [statement for function in functions[:1] for statement in function.body])
+            inner = " ".join(ast.unparse(node) for function in functions for node in ast.walk(function) if _is_import(node))
+            of_globals = modules - set(re.findall(r"[\w.]+", inner))
+            for name in [name for name in sys.modules.copy() if name in of_globals]:  # in the script's order
+                walker.add_import(name, [], is_certain=True)
+            body = functions[0].body if functions else []
+            walker.add_source(tree, "", itertools.takewhile(_is_import, body) if function_prepares else body)
     except (OSError, SyntaxError, ValueError, RecursionError):  # a source that cannot be read may prepare imports too
         return []
     return [] if walker.prepares_imports else list(walker.preloads)
 
 
+def _is_import(node: ast.AST) -> bool:
+    return isinstance(node, ast.Import | ast.ImportFrom)
+
+
 class _ImportWalker:
-    def __init__(self) -> None:
+    def __init__(self, only_certain: bool) -> None:
+        self._only_certain = only_certain
         self.preloads: dict[str, None] = {}
         self.prepares_imports = False
-        self._read_files: set[str] = set()
+        self._read_files: set[tuple[str, bool]] = set()  # with whether the import was certain
 
-    def add_source(self, tree: ast.Module, package: str, certain: list[ast.stmt]) -> None:
+    def add_source(self, tree: ast.Module, package: str, certain: Iterable[ast.stmt]) -> None:
         """`certain` are the statements that every trial runs."""
-        self.prepares_imports |= bool(_PREPARES_IMPORTS.search(ast.unparse(tree)))
         always = set(certain)
-        for node in ast.walk(tree):
+        for node in sorted(filter(_is_import, ast.walk(tree)), key=lambda node: node not in always):
             if isinstance(node, ast.Import):
                 for alias in node.names:
                     self.add_import(alias.name, [], node in always)
@@ -69,13 +80,14 @@ class _ImportWalker:
         if any(map(is_local, [spec.origin, *(f"{folder}/__init__.py" for folder in spec.submodule_search_locations or ())])):
             for parts in [below, *([*below, name] for name in names)]:
                 self._add_local_module(spec, parts, is_certain)
-        elif is_certain or module in sys.modules:
+        elif is_certain or (module in sys.modules and not self._only_certain):
             self.preloads[" ".join([module, *names] if is_certain else [module])] = None
 
     def _add_local_module(self, spec: ModuleSpec, below: list[str], is_certain: bool) -> None:
-        if spec.origin and is_local(spec.origin) and spec.origin not in self._read_files:
-            self._read_files.add(spec.origin)
+        if spec.origin and is_local(spec.origin) and (spec.origin, is_certain) not in self._read_files:
+            self._read_files.add((spec.origin, is_certain))
             tree = ast.parse(Path(spec.origin).read_bytes())
+            self.prepares_imports |= bool(_PREPARES_IMPORTS.search(ast.unparse(tree)))
             self.add_source(tree, spec.parent or "", tree.body if is_certain else [])
         # By the last name alone: with the whole, a namespace package would need its parent imported.
         inner = PathFinder.find_spec(below[0], list(spec.submodule_search_locations or ())) if below else None
