@@ -27,6 +27,7 @@ func TestDocuments(t *testing.T) {
 		{"README.md", 3, 3},
 		{"docs/tutorial.md", 10, 29},
 		{"docs/steering.md", 1, 2},
+		{"docs/metric-files.md", 1, 2},
 		{"docs/jobfile.md", 4, 6},
 		{"docs/maps.md", 4, 8},
 		{"docs/results.md", 1, 4},

@@ -325,8 +325,9 @@ var layers = []layer{
 		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
 		reason: "it serves the lines of a task, and knows no process or job",
 	},
+	{folder: "worker/internal/metricfiles", allow: []string{"proto", "internal"}, reason: "it reads files, and knows no process"},
 	{
-		folder: "worker/internal/taskmetrics", allow: []string{"proto", "internal", "worker/output", "worker/selfreport", "worker/tasksocket"},
+		folder: "worker/internal/taskmetrics", allow: []string{"proto", "internal", "worker/internal/metricfiles", "worker/output", "worker/selfreport", "worker/tasksocket"},
 		reason: "it reads what tasks report and print, and stops none",
 	},
 	{
@@ -335,7 +336,7 @@ var layers = []layer{
 			"proto", "sharding", "internal", "internal/data/destination", "internal/job/outputpaths", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
-			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
+			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/imagestore", "worker/taskfile", "worker/uvproject",
 		},
 		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",

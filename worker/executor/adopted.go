@@ -6,7 +6,6 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/limit"
-	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/tasksocket"
@@ -54,7 +53,7 @@ func (x *Adopted) Permits(spec *volleyv1.JobSpec) (held limit.HeldSlot, ok bool)
 }
 
 // collectResult is Slot.collectResult for a task that ended without a slot.
-func (x *Adopted) collectResult(t *Task, logs *output.Store, r *Result) {
+func (x *Adopted) collectResult(t *Task, p *Processes, r *Result) {
 	mayHaveResumed := t.Spec.GetCheckpoint() != nil
 	if x.Result != nil {
 		applyTaskResult(x.Result, r)
@@ -75,7 +74,7 @@ func (x *Adopted) collectResult(t *Task, logs *output.Store, r *Result) {
 	} else {
 		m.MergeFile(x.dir, x.staleResults)
 	}
-	t.trackMetrics(logs, nil, mayHaveResumed)
+	t.trackMetrics(p.Output, nil, metricFilesOfAdopted(p, t, x), mayHaveResumed)
 	r.setSelfReport(&m, t)
 }
 

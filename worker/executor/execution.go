@@ -8,6 +8,7 @@ import (
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/script"
@@ -34,6 +35,9 @@ type execution struct {
 	unsetVariable string           // warning about a parameter that no variable can hold; empty: none
 	hasShellFile  bool             // its shell may read the `run` text from sharedScript
 	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
+
+	metricFiles  *metricfiles.Reader // nil: they are not read
+	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 
 	// ownInputs are the files that this task alone gets from other jobs, and project has them beside those of its job.
 	ownInputs []*volleyv1.Input

@@ -96,6 +96,8 @@ type Processes struct {
 	outputsCtx    context.Context
 	cancelOutputs context.CancelFunc
 	wg            sync.WaitGroup
+
+	workdirVisits workdirVisits
 }
 
 // Open takes over the supervisor of an earlier agent, or kills what that agent's tasks left running (which
@@ -839,6 +841,6 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	// The last process of a task that has written records ahead does not tell its outcome. They are leftovers.
 	r.Lost = r.Lost || p.recordLogs.newestOf(x) != nil
 	if !r.Lost {
-		x.collectResult(t, p.Output, r)
+		x.collectResult(t, p, r)
 	}
 }

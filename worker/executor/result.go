@@ -108,7 +108,7 @@ func (r *Result) setExit(res *runner.Result) {
 
 // setSelfReport adds what the task reported about itself.
 func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
-	r.history = t.Metrics.End(m, r.succeeded())
+	r.history = t.Metrics.End(m, r.StartedAt, r.succeeded())
 	sum := withScore(m.Finish(t.Spec.GetMetric().GetName()), t.Spec.GetMetric(), r.history)
 	r.Output, r.Metric, r.HasMetric = sum.Output, sum.Metric, sum.HasMetric
 	if r.Reason != "" && sum.Remarks != "" {

@@ -695,6 +695,11 @@ func (s *Slot) execute(c *execution, r *Result) {
 	if s.sock != nil {
 		c.socket = s.sock.Path
 	}
+	if !c.ownDir {
+		c.workdirVisit = s.p.workdirVisits.begin(c.dir, t.Job)
+		defer s.p.workdirVisits.end(c.workdirVisit)
+	}
+	prepareMetricFiles(s, c)
 	if err := s.prepareLaunch(c); err != nil {
 		r.SetNotStarted(err)
 		return
@@ -754,7 +759,7 @@ func (s *Slot) prepareLaunch(c *execution) error {
 // can be stopped, and programs can run beside it.
 func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result) {
 	t := c.task
-	t.trackMetrics(s.p.Output, s.sock, s.saver != nil && !s.saver.BeganEmpty())
+	t.trackMetrics(s.p.Output, s.sock, c.metricFiles, s.saver != nil && !s.saver.BeganEmpty())
 	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
 	defer s.saveBeforeTimeout(began)()
 	if p, ok := proc.(*supervisedProcess); ok && t.Spec.GetTimeoutMs() > 0 {
@@ -1201,6 +1206,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		s.setSaver(nil)
 	}
 	sv.Stop()
+	c.task.Metrics.FinishFiles(cmp.Or(r.StartedAt, time.Now()), r.succeeded())
 	s.saver = nil
 	warning := sv.Finish(saver.End{
 		ExitCode:    r.ExitCode,
@@ -1313,6 +1319,7 @@ func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
 	s.current.hasShellFile = t.Spec.GetRun() != ""
+	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {
 		s.limitURLs.reopen(t, s.p.asker(t, s.waits))
 	}

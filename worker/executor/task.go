@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/output"
@@ -289,9 +290,9 @@ func (t *Task) outputRef() output.Ref {
 	return output.Ref{Job: t.Job, Index: t.Index, Attempt: t.Attempt}
 }
 
-// trackMetrics follows the metrics of a process that has started. socket may be nil.
-func (t *Task) trackMetrics(logs *output.Store, socket *tasksocket.Socket, resumed bool) {
-	t.Metrics.Begin(taskmetrics.Attempt{Spec: t.Spec, Lease: t.Lease, Ref: t.outputRef(), Logs: logs, Socket: socket, Resumed: resumed})
+// trackMetrics follows the metrics of a process that has started. socket and files may be nil.
+func (t *Task) trackMetrics(logs *output.Store, socket *tasksocket.Socket, files *metricfiles.Reader, resumed bool) {
+	t.Metrics.Begin(taskmetrics.Attempt{Spec: t.Spec, Lease: t.Lease, Ref: t.outputRef(), Logs: logs, Socket: socket, Files: files, Resumed: resumed})
 }
 
 // setOnStop sets onStop and onKill, and calls them at once if Stop or Kill came first.

@@ -114,21 +114,26 @@ func (o *taskOutputs) addProcess(c *execution, offsets []sharding.Run) {
 	o.dirs = append(o.dirs, dir)
 }
 
-// userOf returns the user of the process in dir. The sandbox, which may be in the supervisor, shows that of a slot
-// by giving it the task's directory and socket.
 func (o *taskOutputs) userOf(dir *outputfiles.Dir) outputfiles.User {
-	cfg := o.slot.p.cfg
+	if o.slot.sock == nil {
+		return taskUser(o.slot.p, dir, "")
+	}
+	return taskUser(o.slot.p, dir, o.slot.sock.Path)
+}
+
+// taskUser returns the user of the process in dir. The sandbox, which may be in the supervisor, shows that of a slot
+// by giving it the task's directory and socket.
+func taskUser(p *Processes, dir *outputfiles.Dir, socket string) outputfiles.User {
+	cfg := p.cfg
 	if !cfg.tasksHaveOtherUser() {
 		return outputfiles.User{}
 	}
 	if u := cfg.Sandbox.User; !cfg.slotsHaveOwnUsers() {
 		return outputfiles.User{UID: u.First, GID: u.GID, Groups: u.Groups}
 	}
-	owned, id := "", uint32(nobody)
+	owned, id := socket, uint32(nobody)
 	if !dir.Shared {
 		owned = dir.Top
-	} else if o.slot.sock != nil {
-		owned = o.slot.sock.Path
 	}
 	var st syscall.Stat_t
 	if err := syscall.Lstat(owned, &st); err == nil && st.Uid != 0 {

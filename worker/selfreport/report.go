@@ -141,6 +141,25 @@ func (m *Report) MergePrinted(printed []*volleyv1.MetricSeries) {
 	}
 }
 
+// Has reports whether the task has reported anything that a metric of that name would mean.
+func (m *Report) Has(name string) bool { return m.object.Has(name) }
+
+// MergeLogged takes the last values in a task's metric files, unless it has reported values of those names. Only the
+// job's metric gets a remark if it is not finite.
+func (m *Report) MergeLogged(logged []*volleyv1.MetricSeries, metric string) {
+	for _, s := range logged {
+		switch name := s.GetName(); {
+		case m.Has(name):
+		case name == strings.TrimPrefix(metric, "metrics."):
+			m.MergePrinted([]*volleyv1.MetricSeries{{Name: metric, Values: s.GetValues()}})
+		default:
+			o := new(results.Object)
+			o.SetNumber(name, s.GetValues()[len(s.GetValues())-1])
+			m.merge(o)
+		}
+	}
+}
+
 // historyPrefix begins the line of HistoryLine. No line of a task that is kept begins with a space.
 const historyPrefix = " history "
 

@@ -138,6 +138,14 @@ func (p *Project) Has(path string) bool {
 	return ok
 }
 
+// InputAt returns the input at a path, or nil.
+func (p *Project) InputAt(path string) *volleyv1.Input {
+	if !p.Has(path) {
+		return nil
+	}
+	return p.entries[p.index[path]].input
+}
+
 // Empty reports whether there is nothing to put in place.
 func (p *Project) Empty() bool { return p == nil || len(p.entries) == 0 }
 

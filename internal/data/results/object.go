@@ -281,6 +281,25 @@ func (o *Object) Metric(name string) (v float64, ok bool, err error) {
 	return v, true, nil
 }
 
+// Has reports whether Metric finds a value of that name, even one that is no number.
+func (o *Object) Has(name string) bool {
+	return o != nil && (o.column("", name) != nil || o.column("", metrics+"."+name) != nil)
+}
+
+// SetNumber sets a member. A number that is not finite is lost.
+func (o *Object) SetNumber(key string, v float64) {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		o.set(key, value{json: []byte("null"), lost: true})
+	} else {
+		o.set(key, value{json: fmt.Append(nil, v)})
+	}
+}
+
+// Remove removes a member, if there is one.
+func (o *Object) Remove(key string) {
+	o.members, o.index = slices.DeleteFunc(o.members, func(m member) bool { return m.key == key }), nil
+}
+
 // describeNonNumber says what a JSON value is instead of a number. It does not
 // quote the value, because tasks with the same remark are counted together.
 func describeNonNumber(b []byte) string {

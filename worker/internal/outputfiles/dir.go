@@ -40,6 +40,19 @@ func (d *Dir) open() (root *os.Root, err error) {
 	return top.OpenRoot(cmp.Or(d.Start, "."))
 }
 
+// Visit calls read with that directory, as its user, unless it cannot be opened.
+func (d *Dir) Visit(read func(*os.Root)) {
+	root, err := d.open()
+	if err != nil {
+		return
+	}
+	defer root.Close() //nolint:errcheck // only read
+	_ = runAs(d.User(), func() error {
+		read(root)
+		return nil
+	})
+}
+
 // startPaths returns the absolute path of that directory, also without links.
 func (d *Dir) startPaths() []string {
 	resolved, _ := filepath.EvalSymlinks(d.Top)

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package taskmetrics follows the metrics of running tasks: those that they write to their sockets, and those that
-// metric.pattern finds in their logs.
+// Package taskmetrics follows the metrics of running tasks: those that they write to their sockets, those that
+// metric.pattern finds in their logs, and, for a task that does not write the job's metric to its socket, those in
+// its metric files.
 //
 // A history leaves the worker on two ways. New values go to the leader's memory, for views and stop rules; a new
 // session gets all again. What must outlive the node goes with the worker's reports: the values up to each

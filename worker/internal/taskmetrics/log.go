@@ -4,8 +4,6 @@ package taskmetrics
 
 import (
 	"errors"
-	"fmt"
-	"slices"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -79,16 +77,9 @@ func (l *logMetrics) finish(report *selfreport.Report) {
 	if err := l.read(true); err != nil {
 		report.Remark("metric.pattern: the log cannot be read: " + err.Error())
 	}
-	results := l.history.Series()
-	for i := range l.scanners {
-		s := &l.scanners[i]
-		if s.Problem != nil {
-			report.Remark("metric.pattern: " + s.Problem.Error())
-		}
-		if s.AfterNumber || s.NotNumber != "" && l.history.MainSeries() == nil {
-			report.Remark(fmt.Sprintf("metric.pattern: its last match for %s is not a plain number", s.NotNumber))
-			results = slices.DeleteFunc(results, func(m *volleyv1.MetricSeries) bool { return m.GetName() == s.NotNumber }) // an earlier value is stale
-		}
+	results, remarks := metrichistory.PrintedResults(&l.history, l.scanners[:])
+	for _, remark := range remarks {
+		report.Remark(remark)
 	}
 	report.MergePrinted(results)
 }

@@ -5,10 +5,12 @@ package taskmetrics
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/tasksocket"
@@ -23,16 +25,28 @@ type Attempt struct {
 	Lease  uint64
 	Ref    output.Ref
 	Logs   *output.Store
-	Socket *tasksocket.Socket // nil: it has none
+	Socket *tasksocket.Socket  // nil: it has none
+	Files  *metricfiles.Reader // nil: they are not read
 	// Resumed: it has begun with a checkpoint.
 	Resumed bool
 }
 
 // Tracker follows the attempts of one slot, one after the other. The zero Tracker follows none. It is safe for
-// concurrent use, and its methods may block while a log is read.
+// concurrent use, and its methods may block while a log or a file is read.
 type Tracker struct {
 	mu      sync.Mutex
 	current trackedAttempt // Spec is nil if there is none
+	// selfReporting is the job of the last attempt if that has reported its metric without files, and usingSocket if it
+	// has done so on its socket.
+	selfReporting, usingSocket *volleyv1.JobSpec
+}
+
+// HasReportedItself reports whether the last attempt was of this job, and needed no metric files. Probably the next
+// needs none either.
+func (t *Tracker) HasReportedItself(spec *volleyv1.JobSpec) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.selfReporting == spec
 }
 
 // Begin follows an attempt whose process has started. The tasks of maps have no histories.
@@ -47,6 +61,17 @@ func (t *Tracker) Begin(a Attempt) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.current = trackedAttempt{Attempt: a, log: newLogMetrics(a.Spec.GetMetric(), a.Logs, a.Ref), rungs: stoprule.Of(a.Spec).Rungs()}
+	t.current.expectsSocket = t.usingSocket == a.Spec
+}
+
+// FinishFiles reads the rest of the metric files of a process that has ended. It is for those in a checkpoint
+// directory, which is removed before End.
+func (t *Tracker) FinishFiles(began time.Time, succeeded bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current.needsFiles() {
+		t.current.Files.Finish(began, succeeded)
+	}
 }
 
 // Forget ends an attempt that has no result.
@@ -56,8 +81,8 @@ func (t *Tracker) Forget() {
 	t.current = trackedAttempt{}
 }
 
-// End adds what the attempt has printed to its report, and returns its whole history; nil: it has none.
-func (t *Tracker) End(report *selfreport.Report, succeeded bool) *volleyv1.HistoryUpdate {
+// End adds what the attempt has printed or logged to its report, and returns its whole history; nil: it has none.
+func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool) *volleyv1.HistoryUpdate {
 	t.mu.Lock()
 	a := t.current
 	t.current = trackedAttempt{}
@@ -69,15 +94,34 @@ func (t *Tracker) End(report *selfreport.Report, succeeded bool) *volleyv1.Histo
 		a.log.finish(report)
 	}
 	report.History.Main = a.Spec.GetMetric().GetName()
-	if succeeded && a.Spec.GetStop() != nil && a.log == nil && !a.Resumed && report.History.MainSeries() == nil {
+	if a.Files != nil {
+		a.reportFiles(report, began, succeeded)
+		t.noteSource(&a, report)
+	}
+	if succeeded && a.Spec.GetStop() != nil && a.log == nil && len(a.fileSeries) == 0 && !a.Resumed && report.History.MainSeries() == nil {
 		report.Remark("stop needs the metric while the task runs: write it to VOLLEY_SOCKET, or set metric.pattern")
 	}
-	all := a.takeChanges(&report.History, metrichistory.Journal, true)
+	all, _ := a.takeChanges(&report.History, metrichistory.Journal, true)
+	if len(all) == 0 && a.Resumed && a.Spec.GetMetric() != nil { // so that it keeps the score of its earlier attempts
+		all = append(all, &volleyv1.MetricSeries{Name: report.History.Main})
+	}
 	isCurve := func(s *volleyv1.MetricSeries) bool { return !s.GetCounted() || len(s.GetSteps()) > 1 }
 	if !slices.ContainsFunc(all, isCurve) && a.Spec.GetStop() == nil && a.Spec.GetCheckpoint() == nil {
 		return nil // single values are results, and a million tasks may have them
 	}
 	return a.updateOf(all, true)
+}
+
+func (t *Tracker) noteSource(a *trackedAttempt, report *selfreport.Report) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.selfReporting, t.usingSocket = nil, nil
+	if len(a.fileSeries) == 0 && report.Has(report.History.Main) {
+		t.selfReporting = a.Spec
+	}
+	if report.History.MainSeries() != nil {
+		t.usingSocket = a.Spec
+	}
 }
 
 // AtCheckpoint returns what to report with a checkpoint; nil: nothing.
@@ -89,6 +133,7 @@ func (t *Tracker) AtCheckpoint() *volleyv1.HistoryUpdate {
 		return nil
 	}
 	a.readLog()
+	a.readFiles((*metricfiles.Reader).CatchUp)
 	u := a.takeUpdate(metrichistory.Journal, a.appendable <= 0)
 	if u.GetWhole() {
 		a.appendable = max(maxAppended, len(u.GetHistory()))
@@ -107,6 +152,7 @@ func (t *Tracker) takeLive(session uint64, due bool) *volleyv1.HistoryUpdate {
 		return nil
 	}
 	a.readLog()
+	a.readFiles((*metricfiles.Reader).Poll)
 	whole, reached := a.session != session, a.rungsReached()
 	atRung := reached > 0 && (whole || reached != a.sentRungs)
 	if !due && !atRung {
@@ -130,6 +176,53 @@ type trackedAttempt struct {
 	session, sentRungs uint64
 	// appendable is how many more bytes may follow the last whole update in the journal.
 	appendable int
+
+	// expectsSocket keeps the files, which may count steps differently, from getting ahead of the socket's first value.
+	expectsSocket bool
+	// fileSeries are the metrics from its files that count now, and sentFileSeries those that each Receiver has.
+	fileSeries     []*volleyv1.MetricSeries
+	sentFileSeries [2][]*volleyv1.MetricSeries
+}
+
+// needsFiles is false once the job's metric has come from the socket.
+func (a *trackedAttempt) needsFiles() bool {
+	if a.Files == nil || a.Socket == nil {
+		return a.Files != nil
+	}
+	defer a.Socket.UnlockHistory()
+	return a.Socket.LockHistory().MainSeries() == nil
+}
+
+func (a *trackedAttempt) readFiles(read func(*metricfiles.Reader)) {
+	a.fileSeries = nil
+	if !a.expectsSocket && a.needsFiles() {
+		read(a.Files)
+		a.fileSeries = a.Files.Series()
+	}
+}
+
+// reportFiles adds the last values in the files to a report that lacks the job's metric. Beside a reported result, files
+// only give the curves. They are not searched for that alone, since short tasks would be slower.
+func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time, succeeded bool) {
+	a.fileSeries = nil
+	metric := a.Spec.GetMetric()
+	hasResult := report.Has(metric.GetName())
+	needsCurve := a.Spec.GetStop() != nil || metric.GetScore() != volleyv1.Score_SCORE_UNSPECIFIED || a.Files.MainSeries() != nil
+	if report.History.MainSeries() != nil || hasResult && !needsCurve {
+		return
+	}
+	a.Files.Finish(began, succeeded)
+	hasCurve := a.Files.MainSeries() != nil
+	if hasCurve || !hasResult {
+		a.fileSeries = a.Files.Series()
+	}
+	if hasResult {
+		return
+	}
+	if succeeded && (hasCurve || !a.Resumed) { // a resumed attempt may have had nothing left to do
+		report.Remark(a.Files.Remark())
+	}
+	report.MergeLogged(a.fileSeries, metric.GetName())
 }
 
 func (a *trackedAttempt) readLog() {
@@ -145,6 +238,8 @@ func (a *trackedAttempt) rungsReached() uint64 {
 	case len(a.rungs) == 0:
 	case a.log != nil:
 		s = a.log.history.MainSeries()
+	case len(a.fileSeries) > 0:
+		s = a.Files.MainSeries()
 	case a.Socket != nil:
 		s = a.Socket.LockHistory().MainSeries()
 		defer a.Socket.UnlockHistory()
@@ -162,17 +257,23 @@ func (a *trackedAttempt) takeUpdate(to metrichistory.Receiver, whole bool) *voll
 		reported = a.Socket.LockHistory()
 		defer a.Socket.UnlockHistory()
 	}
-	return a.updateOf(a.takeChanges(reported, to, whole), whole)
+	return a.updateOf(a.takeChanges(reported, to, whole))
 }
 
-// takeChanges joins the changes from the socket and from the log. The metrics of the pattern come from the log alone.
-func (a *trackedAttempt) takeChanges(reported *metrichistory.History, to metrichistory.Receiver, whole bool) []*volleyv1.MetricSeries {
-	list := reported.TakeChanges(to, whole)
-	if a.log == nil {
-		return list
+// takeChanges joins the changes from the socket, the log and the files, and says whether they are the whole history.
+// The metrics of the pattern come from the log alone, and those of the socket from no file.
+func (a *trackedAttempt) takeChanges(reported *metrichistory.History, to metrichistory.Receiver, whole bool) ([]*volleyv1.MetricSeries, bool) {
+	if a.log != nil {
+		list := slices.DeleteFunc(reported.TakeChanges(to, whole), func(s *volleyv1.MetricSeries) bool { return a.log.pattern.Finds(s.GetName()) })
+		return append(a.log.history.TakeChanges(to, whole), list...), whole
 	}
-	list = slices.DeleteFunc(list, func(s *volleyv1.MetricSeries) bool { return a.log.pattern.Finds(s.GetName()) })
-	return append(a.log.history.TakeChanges(to, whole), list...)
+	fromFiles := slices.DeleteFunc(slices.Clone(a.fileSeries), func(s *volleyv1.MetricSeries) bool { return seriesNamed(reported.Series(), s.Name) != nil })
+	changes, ok := changesSince(a.sentFileSeries[to], fromFiles)
+	if whole || !ok {
+		changes, whole = fromFiles, true
+	}
+	a.sentFileSeries[to] = fromFiles
+	return append(reported.TakeChanges(to, whole), changes...), whole
 }
 
 func (a *trackedAttempt) updateOf(list []*volleyv1.MetricSeries, whole bool) *volleyv1.HistoryUpdate {
