@@ -45,8 +45,9 @@ type judgedJob struct {
 	ended sharding.Set
 	// leases has, by index, those of the running tasks that are in the table.
 	leases map[uint64]uint64
-	// lastEnd is Job.Stopped when the table was made. It changes before a rerun.
-	lastEnd int64
+	// repeated is the number of ended attempts less that of ended tasks, in the last round. A rerun of the whole job
+	// raises it by the size of the job.
+	repeated int64
 }
 
 // task is one whose values go into the table of its job.
@@ -143,10 +144,13 @@ func (g *Judge) tasksToRecord(st *state.State, keys []livehistory.Key) (tasks []
 
 func (g *Judge) appendEnded(tasks []task, st *state.State, j *state.Job) []task {
 	job, counts := g.jobs[j.ID], j.Counts()
-	if job == nil || job.lastEnd != j.Stopped || job.ended.Len() > counts.GetSucceeded()+counts.GetFailed() { // or it was rerun
-		job = &judgedJob{table: stoprule.NewTable(j.Spec), leases: map[uint64]uint64{}, lastEnd: j.Stopped}
+	endedTasks := counts.GetSucceeded() + counts.GetFailed()
+	repeated := int64(j.Proto().GetFinishedAttempts()) - int64(endedTasks)
+	if job == nil || job.ended.Len() > endedTasks || repeated-job.repeated >= int64(j.Size) { // or it was rerun
+		job = &judgedJob{table: stoprule.NewTable(j.Spec), leases: map[uint64]uint64{}}
 		g.jobs[j.ID] = job
 	}
+	job.repeated = repeated
 	var ended sharding.Set
 	for _, block := range j.Blocks() {
 		if !job.ended.ContainsRange(block*jobresults.BlockSize, jobresults.BlockSize) {
