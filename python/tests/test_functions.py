@@ -89,6 +89,16 @@ def test_sweep_brings_the_files_that_its_points_name():
         assert volley.sweep(read, {"file": [Path("first.txt")], "folders": [["data"]]}).results()[0]["value"] == "1" + text
 
 
+def test_sweep_ranks_by_its_score():
+    def train(net, seed):
+        volley.report(1, loss=seed)
+        volley.report(2, loss=20)
+
+    points = [{"net": "a", "seed": 1}, {"net": "a", "seed": 9}, {"net": "b", "seed": 4}]
+    (best,) = volley.sweep(train, points, metric="min loss", score="best", over="seed").results().best()
+    assert (best["net"], best["loss"], best["loss_score"], best["loss_group_score"]) == ("b", 20, 4, 4)
+
+
 def test_misspelt_metric_is_explained():
     with pytest.warns(UserWarning, match="have values: .*loss"):
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []
