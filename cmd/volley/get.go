@@ -111,7 +111,11 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		return printList(a, format, "outputs", outputListing(!o.list), render.Slice(rows))
 	}
 	for _, result := range results[:min(o.best, uint64(len(results)))] {
-		a.printf("index %d: %s %s  %s\n", result.GetIndex(), render.Clean(score.Describe(job.GetMetric())), render.Number(score.RankedValue(result)), render.Params(result.GetParams()))
+		value := render.Number(score.RankedValue(result))
+		if result.GetScoreGroup() != nil {
+			value += ", this task " + render.Number(result.GetMetric())
+		}
+		a.printf("index %d: %s %s  %s\n", result.GetIndex(), render.Clean(score.Describe(job.GetMetric())), value, render.Params(result.GetParams()))
 	}
 	a.printf("%s (%s) written to %s", render.Plural(copied.Files, "file"), render.Bytes(copied.Bytes),
 		render.Clean(cmp.Or(selection.Folder, selection.Job.GetSpec().GetOutputs().GetTo())))

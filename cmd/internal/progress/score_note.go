@@ -42,7 +42,7 @@ func ReadScoreNote(ctx context.Context, c *client.Client, job *volleyv1.Job, spe
 		histories[h.GetTask().GetIndex()] = h
 	}
 	if isLast {
-		return otherWinnerNote(job, spec.GetNextInScoreGroup(), histories)
+		return otherWinnerNote(job, spec, histories)
 	}
 	for _, s := range histories[job.GetBest().GetIndex()].GetSeries() {
 		if len(s.Values) == 2 && math.IsNaN(s.Values[1]) {
@@ -52,8 +52,8 @@ func ReadScoreNote(ctx context.Context, c *client.Client, job *volleyv1.Job, spe
 	return ""
 }
 
-func otherWinnerNote(job *volleyv1.Job, groups score.Groups, histories map[uint64]*volleyv1.ListHistoriesResponse) string {
-	rule := score.BestOf(job.GetMetric())
+func otherWinnerNote(job *volleyv1.Job, spec *volleyv1.JobSpec, histories map[uint64]*volleyv1.ListHistoriesResponse) string {
+	rule, groups := score.BestOf(job.GetMetric()), score.Groups(spec.GetNextInScoreGroup())
 	bestValueOf := func(index uint64) (float64, bool) {
 		task, last := histories[index].GetTask(), math.NaN()
 		if task.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED {
@@ -81,6 +81,10 @@ func otherWinnerNote(job *volleyv1.Job, groups score.Groups, histories map[uint6
 	if winner.GetMean() == present.GetMean() {
 		return ""
 	}
-	return fmt.Sprintf("these are last values; by its best %s, index %d would win with %s: add `score: best` to `metric` and run again, which reuses the results",
+	note := fmt.Sprintf("these are last values; by its best %s, index %d would win with %s: add `score: best` to `metric`",
 		job.GetMetric().GetName(), winner.GetBestIndex(), render.Number(winner.GetMean()))
+	if spec.GetProvenance() != nil { // a job without runs every time
+		note += " and run again, which reuses the results"
+	}
+	return note
 }
