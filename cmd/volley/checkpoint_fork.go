@@ -15,9 +15,9 @@ func newCheckpointForkCommand(a *app) *cobra.Command {
 		Use:   "fork JOB[:INDEX] FILE",
 		Short: "Submit a job that starts from another job's checkpoint",
 		Long: `Submit the job in FILE, with a checkpoint of another job in each task's checkpoint
-directory: for example, to continue a sweep from one trained model. If JOB is an
-array of the same size and no INDEX is given, each task starts from the checkpoint
-with its own index.
+directory: for example, to continue a sweep from one trained model. Without INDEX,
+each point of a sweep starts from the checkpoint of the same point, and each task
+of an array of the same size from the checkpoint with its own index.
 
 This is volley submit --set checkpoint.from=JOB:INDEX; volley run takes that too.`,
 		Example:           "  volley checkpoint fork 3:17 tune.yaml\n  volley checkpoint fork base tune.yaml --number 4",

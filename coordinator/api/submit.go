@@ -267,7 +267,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.
-		last, err := from.SourcesFor(p.Size())
+		last, err := from.SourcesFor(p)
 		if err != nil {
 			return nil, err
 		}
@@ -489,7 +489,8 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if err := s.aws.completeSpec(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	if _, err := planner.ResolveCheckpoint(ctx, s.engine, req.GetSpec()); err != nil {
+	from, err := planner.ResolveCheckpoint(ctx, s.engine, req.GetSpec())
+	if err != nil {
 		return nil, request.ToStatus(err)
 	}
 	p, err := jobspec.Check(req.GetSpec())
@@ -518,6 +519,11 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 		return nil, err
 	}
 	out, err := s.planner.Preview(ctx, p, req.GetKeepDone())
+	if err == nil && from != nil {
+		if err := from.AddToPlan(out, p); err != nil {
+			return nil, err
+		}
+	}
 	return out, request.ToStatus(err)
 }
 

@@ -7,8 +7,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -31,6 +34,8 @@ type NamedCheckpoint struct {
 	shared bool // all tasks start from the checkpoint of one task
 	size   uint64
 	number uint64
+	spec   *volleyv1.JobSpec
+	drawn  []string // the points of an adaptive sweep
 	// sources say where the store has the checkpoints: those of a reused result are with the task that
 	// ran it. With shared there is one.
 	sources []*volleyv1.CheckpointSource
@@ -70,18 +75,68 @@ func (o *NamedCheckpoint) locate(st *state.State, j *state.Job, index uint64) {
 	add(next, j.Size-next, state.TaskRef{Job: j.ID, Index: next}, 0)
 }
 
-// SourcesFor returns the checkpoint as the sources of a new job of size tasks.
-func (o *NamedCheckpoint) SourcesFor(size uint64) ([]*volleyv1.CheckpointSource, error) {
+// SourcesFor returns the checkpoint as the sources of a new job. A point of a sweep that the other job lacks has none.
+func (o *NamedCheckpoint) SourcesFor(p *points.Points) ([]*volleyv1.CheckpointSource, error) {
+	size, c, sweep, earlier := p.Size(), p.Spec.GetCheckpoint(), p.Spec.GetSpace().GetSweep(), o.spec.GetSpace().GetSweep()
+	byParams := sweep != nil && earlier != nil && !c.GetMatchIndex()
 	switch {
 	case o.shared:
 		o.sources[0].Count = size
-	case o.size != size:
+	case !byParams && len(c.GetMatchParams()) > 0:
+		return nil, request.Invalid("checkpoint.match names parameters, so this job and job %d must both be sweeps", o.job)
+	case !byParams && o.size != size && (!c.GetMatchIndex() || o.size < size):
 		return nil, request.Invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
 	case len(o.sources) > maxSourceRuns:
 		return nil, request.Invalid("checkpoint.from: job %d has reused its results from more than %d ranges of tasks: run it with --fresh, or name one task, as in %d:0",
 			o.job, maxSourceRuns, o.job)
+	case byParams && !proto.Equal(sweep, earlier):
+		return o.sourcesOfSamePoints(p)
 	}
 	return o.sources, nil
+}
+
+func (o *NamedCheckpoint) sourcesOfSamePoints(p *points.Points) (sources []*volleyv1.CheckpointSource, _ error) {
+	from, err := points.New(o.spec)
+	if err != nil {
+		return nil, request.Invalid("checkpoint.from: the points of job %d: %v", o.job, err)
+	}
+	defer from.Close()
+	from.SetAdded(o.drawn)
+	partners, err := pairPoints(p, from, o.job)
+	if err != nil {
+		return nil, err
+	}
+	lastAt := 0
+	for i, partner := range partners {
+		if partner == unpaired {
+			continue
+		}
+		at := sort.Search(len(o.sources), func(n int) bool { return o.sources[n].GetFirst() > uint64(partner) }) - 1
+		if len(sources) > 0 && at == lastAt && partner > 0 && partners[i-1] == partner-1 {
+			sources[len(sources)-1].Count++
+			continue
+		}
+		if len(sources) == maxSourceRuns {
+			return nil, request.Invalid("checkpoint.from: the points form more than %d ranges of those of job %d: keep the order of its parameters and values", maxSourceRuns, o.job)
+		}
+		s := proto.CloneOf(o.sources[at])
+		s.First, s.Count, s.FromFirst = uint64(i), 1, s.GetFromFirst()+uint64(partner)-s.GetFirst()
+		sources, lastAt = append(sources, s), at
+	}
+	return sources, nil
+}
+
+// AddToPlan says how many points get no checkpoint. It fails as SourcesFor does.
+func (o *NamedCheckpoint) AddToPlan(plan *volleyv1.PlanJobResponse, p *points.Points) error {
+	sources, err := o.SourcesFor(p)
+	without := p.Size()
+	for _, s := range sources {
+		without -= min(without, s.GetCount())
+	}
+	if err == nil && without > 0 {
+		plan.Reasons = slices.Insert(plan.Reasons, 0, fmt.Sprintf("checkpoint.from: job %d lacks %d of these points, which start from scratch", o.job, without))
+	}
+	return err
 }
 
 // earlierCheckpoints maps the identity of a point to the earlier tasks that
@@ -176,6 +231,7 @@ func ResolveCheckpoint(ctx context.Context, eng request.Engine, spec *volleyv1.J
 			refused = request.Invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
 		}
 		o.job, o.shared, o.size = job, task || !j.Array, j.Size
+		o.spec, o.drawn = j.Spec, j.AddedRecords()
 		if refused == nil {
 			o.locate(st, j, index)
 		}
