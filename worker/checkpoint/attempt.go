@@ -5,6 +5,7 @@ package checkpoint
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -32,6 +33,13 @@ type Attempt struct {
 	LastQuietFile string
 	// Outputs are saved and restored with each checkpoint; nil: the task has none.
 	Outputs *Outputs
+	// Excluded is what the checkpoints leave out of the directory; nil: nothing.
+	Excluded *Exclusions
+	// DirName replaces History.DirName, unless it is empty.
+	DirName string
+	// IsCompleteFile, if set, reports whether the format of a file shows that it is complete. A first save during which the
+	// task was killed then counts only with such evidence, and the saves of earlier steps always do.
+	IsCompleteFile func(root *os.Root, name string) bool
 }
 
 // checkBehind returns ErrBehind if the head lacks a checkpoint that the task is known to have made.
@@ -55,6 +63,8 @@ type Source struct {
 	Required bool
 	// IsFork says that the task does other work than the source, whose outputs are therefore not its own.
 	IsFork bool
+	// IsShared says that other tasks start from it too, so they cannot all have its History.DirName.
+	IsShared bool
 }
 
 func (s Source) String() string {

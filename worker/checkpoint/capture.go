@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"time"
 )
 
@@ -17,7 +18,8 @@ import (
 // snapshot if it has not changed since. With very many files, listing all would take longer than the
 // task pauses.
 type capture struct {
-	root *os.Root
+	root     *os.Root
+	excluded *Exclusions
 	// isStored says whether the store has the file as it is.
 	isStored func(*file) bool
 	// noteOpen sets file.saving and file.isLog.
@@ -52,6 +54,7 @@ func (c *capture) captureHotPaths(paths []string, quietFor time.Duration) error 
 			if c.folders[name], err = listFolder(c.root, name); err != nil {
 				return err
 			}
+			c.folders[name] = slices.DeleteFunc(c.folders[name], func(in *file) bool { return !in.mode.IsDir() && c.excluded.excludes(in) })
 			for _, in := range c.folders[name] {
 				c.files[in.path] = in
 			}
@@ -129,6 +132,9 @@ func (c *capture) appendFolder(dir string, now map[string]*file, within map[stri
 		list = was
 	}
 	for _, f := range list {
+		if now[f.path] == nil && c.excluded.excludes(f) {
+			continue
+		}
 		if was := c.files[f.path]; was != nil {
 			f = was
 		} else if c.hasChangedSince(f) && !f.isLog {

@@ -29,6 +29,8 @@ type History struct {
 	// lost is the newest checkpoint that has vanished from the store during this attempt, or nil.
 	lost *checkpointv1.Commit
 
+	inheritedDirName string
+
 	*scanner
 	stored    storedFiles
 	lastQuiet quietState
@@ -42,13 +44,30 @@ type History struct {
 func newHistory(repo *Repo, name string, attempt Attempt) *History {
 	h := &History{repo: repo, name: name, attempt: attempt, outputs: newOutputSet(repo.blocks, attempt)}
 	h.stored = storedFiles{byPath: map[string]*file{}, committedBlocks: map[block]bool{}}
-	h.scanner = &scanner{workDir: attempt.WorkDir, stored: &h.stored, openFiles: map[string]*openFileState{}}
+	h.scanner = &scanner{workDir: attempt.WorkDir, excluded: attempt.Excluded, stored: &h.stored, openFiles: map[string]*openFileState{}}
 	h.lastQuiet.path = attempt.LastQuietFile
 	return h
 }
 
 // Last is the newest checkpoint; nil: there is none.
 func (h *History) Last() *checkpointv1.Commit { return lastCommit(h.head) }
+
+// DirName names the working directory in which the checkpoints were written; empty: it is not known.
+func (h *History) DirName() string { return h.head.GetDirName() }
+
+// RemoveLargeSavedFiles frees the space of the large files that the last checkpoint has.
+func (h *History) RemoveLargeSavedFiles(dir string) {
+	root, err := h.openRoot(dir)
+	if err != nil {
+		return
+	}
+	defer root.Close() //nolint:errcheck // nothing was written through it
+	for _, f := range h.stored.committed {
+		if f.mode.IsRegular() && !f.isSmall() {
+			_ = root.Remove(f.path) // else it goes with its job
+		}
+	}
+}
 
 // HasExplicitCommit says whether the task has ever asked for a checkpoint itself. Then only the
 // task knows when its files belong together, and no other checkpoints are made while it runs.
@@ -72,7 +91,8 @@ func (h *History) Rank(rank, ranks uint32) *Rank {
 
 // Restore writes the newest checkpoint into dir, which must be empty or missing, and returns it. Without
 // a checkpoint it creates dir and returns nil. It is atomic: after an error nothing is restored
-// there. The outputs of the checkpoint go to Outputs.Dir.
+// there. The outputs of the checkpoint go to Outputs.Dir. With Exclusions.Project, dir may have files, and after an
+// error some of the checkpoint's.
 func (h *History) Restore(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
 	return h.restore(ctx, "", dir)
 }
@@ -92,7 +112,7 @@ func (h *History) restore(ctx context.Context, folder, dir string) (*checkpointv
 			return nil, fmt.Errorf("restore the outputs of checkpoint %d of %s: %w", last.GetNumber(), h.name, err)
 		}
 	}
-	files, err := h.repo.restore(ctx, t, h.name, last, folder, dir)
+	files, err := h.restoreFiles(ctx, t, folder, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +124,18 @@ func (h *History) restore(ctx context.Context, folder, dir string) (*checkpointv
 	}
 	h.noteCommitted(files)
 	return last, nil
+}
+
+func (h *History) restoreFiles(ctx context.Context, t *download, folder, dir string) ([]*file, error) {
+	if !h.excluded.hasProject() {
+		return h.repo.restore(ctx, t, h.name, h.Last(), folder, dir)
+	}
+	root, err := h.openRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close() //nolint:errcheck // no file is open in it
+	return h.repo.restoreOverProject(ctx, t, h.name, h.Last(), root, dir)
 }
 
 // RestoredBytes returns how many bytes the last Restore got from each source.
@@ -162,6 +194,9 @@ func (h *History) Sync(ctx context.Context, dir string) (sent int64, err error) 
 func (h *History) loadOutputs(ctx context.Context) error {
 	if h.outputs.isLoaded || h.Last() == nil {
 		return nil
+	}
+	if (h.selectOutputs != nil) != (h.Last().GetRanks() > 0) {
+		return nil // those of rank 0 alone and those of all ranks have different paths
 	}
 	m, err := h.repo.readManifest(ctx, h.name, h.Last())
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -364,7 +399,7 @@ func (h *History) commitIfComplete(ctx context.Context, dir string, died time.Ti
 		return nil, false, err
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
-	s, err := scanInterrupted(root, dir, died, h.openFiles)
+	s, err := scanInterrupted(root, dir, died, h.scanner, h.attempt.IsCompleteFile)
 	if err != nil {
 		return nil, false, err
 	}
@@ -721,10 +756,11 @@ var errSlow = errors.New("the store takes hours to answer")
 func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 	for _, s := range h.attempt.From {
 		begin := h.repo.now()
-		commits, err := h.repo.Commits(ctx, s.History)
+		head, _, err := h.repo.readHead(ctx, s.History)
 		if err != nil {
 			return nil, err
 		}
+		commits := head.GetCommits()
 		i := len(commits) - 1
 		if s.Number > 0 {
 			i = slices.IndexFunc(commits, func(c *checkpointv1.Commit) bool { return c.GetNumber() == s.Number })
@@ -738,6 +774,9 @@ func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 			case h.repo.now().Sub(begin) > lookupValidFor:
 				return nil, errSlow
 			default:
+				if !s.IsShared {
+					h.inheritedDirName = head.GetDirName()
+				}
 				return c, nil
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,31 +32,38 @@ type interruptedDir struct {
 	kept    []*file
 	// before are the files of the last complete state. isFirst is set if there is none; kept then takes
 	// its place.
-	before       []*file
-	isFirst      bool
-	beforeByPath map[string]*file
+	before         []*file
+	isFirst        bool
+	beforeByPath   map[string]*file
+	isCompleteFile func(*os.Root, string) bool // see Attempt; may be nil
+	// finished has the paths of earlier steps than the last, and the folders above them.
+	finished map[string]bool
 }
 
 // scanInterrupted lists the directory of a task that died at the given time, and finds the suspect files.
-// openFiles are those that were open for writing at the last scan.
-func scanInterrupted(root *os.Root, dir string, died time.Time, openFiles map[string]*openFileState) (*interruptedDir, error) {
+// scans has seen it while the task ran.
+func scanInterrupted(root *os.Root, dir string, died time.Time, scans *scanner, isCompleteFile func(*os.Root, string) bool) (*interruptedDir, error) {
 	files, err := listTree(root) // not listFiles: the writers of open files are dead
 	if err != nil {
 		return nil, err
 	}
+	files = scans.excluded.removeFrom(files)
 	info, err := root.Stat(".")
 	if err != nil {
 		return nil, err
 	}
 	all := append([]*file{{path: ".", mode: info.Mode(), stamp: stampOf(info)}}, files...)
 	s := &interruptedDir{root: root, dir: dir, died: died, files: files, folders: map[string]*file{}}
+	if isCompleteFile != nil {
+		s.isCompleteFile, s.finished = isCompleteFile, pathsOfEarlierSteps(files)
+	}
 	for _, f := range all {
 		if died.IsZero() && f.stamp.lastChange().After(s.died) {
 			s.died = f.stamp.lastChange()
 		}
 	}
 	for i, f := range all {
-		o := openFiles[f.path]
+		o := scans.openFiles[f.path]
 		switch {
 		case f.mode.IsDir():
 			s.folders[f.path] = f
@@ -65,7 +73,8 @@ func scanInterrupted(root *os.Root, dir string, died time.Time, openFiles map[st
 		case o != nil && o.was.inode == f.stamp.inode:
 			f.isLog, f.saving = o.log, o.saving && o.was == f.stamp
 		}
-		if s.died.Sub(s.lastChange(f)) < quietTime && !s.survivesKill(f) {
+		scans.logs.markIfLog(f)
+		if s.died.Sub(s.lastChange(f)) < quietTime && !s.survivesKill(f) && !s.finished[f.path] {
 			s.suspect = append(s.suspect, f)
 		}
 	}
@@ -100,7 +109,7 @@ func (s *interruptedDir) isComplete() bool {
 	if len(s.suspect) == 0 {
 		return true
 	}
-	if slices.ContainsFunc(s.suspect, func(f *file) bool { return !s.isWhole(f) }) {
+	if slices.ContainsFunc(s.suspect, func(f *file) bool { return !s.isWhole(f) }) || s.isCompleteFile != nil && s.hasFirstStepFolder() {
 		return false
 	}
 	all, same, missing := map[string][]*file{}, false, false
@@ -168,7 +177,7 @@ func (s *interruptedDir) isWhole(f *file) bool {
 	case f.stamp.size == 0 && f.mode.IsRegular():
 		was := s.beforeByPath[f.path]
 		return was != nil && was.stamp.size == 0
-	case !f.mode.IsRegular(), f.stamp.size < oneWriteBytes, s.isRenamed(f):
+	case !f.mode.IsRegular(), f.stamp.size < oneWriteBytes, s.isRenamed(f), s.isCompleteFile != nil && s.isCompleteFile(s.root, f.path):
 		return true
 	case path.Ext(f.path) == ".json": // rewritten in place, not appended to
 		return false
@@ -183,25 +192,49 @@ func (s *interruptedDir) splitAtLastSave() {
 	slices.SortFunc(files, func(a, b *file) int { return s.lastChange(b).Compare(s.lastChange(a)) })
 	begin := s.died
 	for _, f := range files {
-		if begin.Sub(s.lastChange(f)) >= quietTime {
-			break // the directory was quiet before this
+		if begin.Sub(s.lastChange(f)) >= quietTime || s.finished[f.path] && s.lastChange(f).Before(begin) {
+			break // the directory was quiet before this, or in another save
 		}
-		if born := s.birthTime(f); born.Before(begin) && !s.survivesKill(f) {
+		if born := s.birthTime(f); born.Before(begin) && !s.survivesKill(f) && !s.isOldTable(f) {
 			begin = born
 		}
 	}
 	s.created = map[string]bool{}
 	for _, f := range s.files {
-		isNew := !s.lastChange(f).Before(begin) && !s.survivesKill(f)
+		isNew := !s.lastChange(f).Before(begin) && !s.survivesKill(f) && !s.isOldTable(f)
 		if f.mode.IsDir() { // a folder changes with its contents, and is created before them
 			isNew = begin.Sub(s.birthTime(f)) < quietTime
 		}
-		if isNew || s.created[path.Dir(f.path)] {
+		if isNew && !s.finished[f.path] || s.created[path.Dir(f.path)] {
 			s.created[f.path] = true
 		} else {
 			s.kept = append(s.kept, f)
 		}
 	}
+}
+
+// isOldTable reports whether f is probably a log such as metrics.csv, although no scan has seen it grow. The
+// interrupted save has not begun with its creation.
+func (s *interruptedDir) isOldTable(f *file) bool {
+	return slices.Contains([]string{".csv", ".tsv", ".txt", ".out"}, path.Ext(f.path)) && f.stamp.lastChange().Sub(s.birthTime(f)) >= quietTime &&
+		beginsWithLines(s.root, f.path) && string(readPart(s.root, f.path, f.stamp.size-1, 1)) == "\n"
+}
+
+// hasFirstStepFolder reports whether the task was filling the first folder of a kind such as checkpoint-500. With no
+// other to compare it with, nothing shows which files are missing.
+func (s *interruptedDir) hasFirstStepFolder() bool {
+	examples := map[string]int{}
+	for _, f := range slices.Concat(s.before, s.files) {
+		if f.mode.IsDir() {
+			examples[patternOf(f)]++
+		}
+	}
+	return slices.ContainsFunc(s.suspect, func(f *file) bool {
+		folder := s.folders[path.Dir(f.path)]
+		_, err := s.root.Lstat(path.Join(folder.path, "trainer_state.json")) // Hugging Face's Trainer writes it last
+		return err != nil && f.mode.IsRegular() && s.created[folder.path] && examples[patternOf(folder)] == 1 && digits.MatchString(path.Base(folder.path)) &&
+			s.birthTime(f).Sub(s.birthTime(folder)) < quietTime && s.died.Sub(s.birthTime(f)) < quietTime && !s.hasTimesOfRename(f)
+	})
 }
 
 // canUndo reports whether kept is the directory as it was before the save, which is so if the save has
@@ -210,8 +243,14 @@ func (s *interruptedDir) canUndo() bool {
 	if s.isFirst { // a rename may have replaced an unknown file
 		return !slices.ContainsFunc(s.files, func(f *file) bool {
 			// In a new folder, a file that took a while and was followed by another only looks renamed.
-			return s.created[f.path] && f.mode.IsRegular() && (s.hasTimesOfRename(f) || !s.created[path.Dir(f.path)] && s.isRenamed(f))
+			isOfNewStep := len(s.finished) > 0 && stepRE.MatchString(f.path)
+			return s.created[f.path] && !isOfNewStep && f.mode.IsRegular() && (s.hasTimesOfRename(f) || !s.created[path.Dir(f.path)] && s.isRenamed(f))
 		})
+	}
+	for _, f := range s.suspect {
+		if was := s.beforeByPath[f.path]; was != nil && s.isOldTable(f) && f.stamp.size <= was.stamp.size && f.stamp.modified != was.stamp.modified {
+			return false // it was being rewritten after all
+		}
 	}
 	has := countPatterns(s.kept)
 	for kind, n := range countPatterns(s.before) {
@@ -248,7 +287,7 @@ func (s *interruptedDir) isRenamed(f *file) bool {
 	}
 	// The creation of a file may itself give its folder a time that is one tick later.
 	return born > 0 && min(f.stamp.changed, folder.ModTime().UnixNano())-born > int64(fileClockTick) ||
-		len(s.before) == 0 && !isNewFolder // a wrong guess loses nothing
+		len(s.before) == 0 && !isNewFolder && s.isCompleteFile == nil // a wrong guess loses nothing
 }
 
 // hasTimesOfRename is isRenamed without its guesses.
@@ -267,7 +306,7 @@ func (s *interruptedDir) hasTimesOfRename(f *file) bool {
 // survivesKill says whether a file is usable wherever its writer was killed: a log, which is only
 // appended to, or a database, which rolls back what was interrupted.
 func (s *interruptedDir) survivesKill(f *file) bool {
-	if f.isLog || slices.Contains([]string{".jsonl", ".ndjson", ".log"}, path.Ext(f.path)) || strings.HasPrefix(path.Base(f.path), "events.out.tfevents.") {
+	if f.isLog || !f.mode.IsDir() && isNamedLikeLog(f.path) {
 		return true
 	}
 	name := f.path
@@ -288,6 +327,37 @@ func readPart(root *os.Root, name string, from int64, n int) []byte {
 	b := make([]byte, n)
 	n, _ = f.ReadAt(b, from)
 	return b[:n]
+}
+
+var stepRE = lazyregexp.New(`(?i)^(.*?(?:checkpoint|ckpt|step|epoch|iter)[-_=]?)(\d+)`)
+
+// pathsOfEarlierSteps returns interruptedDir.finished: checkpoint-9 is complete if checkpoint-10 was changed no earlier.
+// Without that, a program that never pauses for a second would seem to be in one long save.
+func pathsOfEarlierSteps(files []*file) map[string]bool {
+	type step struct {
+		series  string
+		number  int
+		changed int64
+	}
+	steps, last := map[*file]step{}, map[string]step{}
+	for _, f := range files {
+		if m := stepRE.FindStringSubmatch(f.path); m != nil {
+			number, _ := strconv.Atoi(m[2])
+			steps[f] = step{m[1], number, f.stamp.modified}
+			if l := last[m[1]]; cmp.Or(cmp.Compare(number, l.number), cmp.Compare(f.stamp.modified, l.changed)) > 0 {
+				last[m[1]] = steps[f]
+			}
+		}
+	}
+	finished := map[string]bool{}
+	for f, at := range steps {
+		if l := last[at.series]; at.number < l.number && at.changed <= l.changed {
+			for name := f.path; name != "."; name = path.Dir(name) {
+				finished[name] = true
+			}
+		}
+	}
+	return finished
 }
 
 var digits = lazyregexp.New(`[0-9]+`)

@@ -331,7 +331,21 @@ func (o *outputSet) restore(ctx context.Context, d *download, checkpointDir stri
 		return err
 	}
 	defer root.Close() //nolint:errcheck // no file is open in it
-	part, err := os.MkdirTemp(o.Dir, PartPrefix)
+	if err := restoreInto(ctx, d, root, o.Dir, files); err != nil {
+		return err
+	}
+	o.restored = files
+	return nil
+}
+
+// restoreInto writes files over those in dir, which root has open.
+func restoreInto(ctx context.Context, d *download, root *os.Root, dir string, files []*file) (err error) {
+	for _, f := range files {
+		if f.mode.IsDir() {
+			f.mode |= 0o700 // files are moved out of it, and into it
+		}
+	}
+	part, err := os.MkdirTemp(dir, PartPrefix)
 	if err != nil {
 		return err
 	}
@@ -340,7 +354,7 @@ func (o *outputSet) restore(ctx context.Context, d *download, checkpointDir stri
 		return err
 	}
 	var owner syscall.Stat_t
-	if err := syscall.Stat(o.Dir, &owner); err != nil {
+	if err := syscall.Stat(dir, &owner); err != nil {
 		return err
 	}
 	for _, f := range files {
@@ -355,7 +369,11 @@ func (o *outputSet) restore(ctx context.Context, d *download, checkpointDir stri
 		}
 		f.stamp.changed = 0 // unknown, as with Attempt.Chowned
 	}
-	o.restored = files
+	for _, f := range files {
+		if f.mode.IsDir() { // programs find their newest save by these
+			_ = root.Chtimes(f.path, time.Time{}, time.Unix(0, f.stamp.modified))
+		}
+	}
 	return nil
 }
 

@@ -87,7 +87,7 @@ func (r *Repo) Open(ctx context.Context, name string, attempt Attempt) (*History
 		if head.GetLease() == 0 && first != nil {
 			head.Commits = append(head.Commits, first)
 		}
-		head.Lease = attempt.Lease
+		head.Lease, head.DirName = attempt.Lease, cmp.Or(attempt.DirName, head.GetDirName(), h.inheritedDirName)
 	}); err != nil {
 		return nil, err // a history without its head would look like one without checkpoints
 	}
@@ -187,6 +187,24 @@ func (r *Repo) restore(ctx context.Context, t *download, history string, c *chec
 		return nil, err // it is not empty
 	}
 	return files, os.Rename(part, dir)
+}
+
+// restoreOverProject is restore for a directory with other files, which stay unless the checkpoint has their paths. It may
+// be repeated after an error.
+func (r *Repo) restoreOverProject(ctx context.Context, t *download, history string, c *checkpointv1.Commit, root *os.Root, dir string) ([]*file, error) {
+	m, err := r.readManifest(ctx, history, c)
+	if err != nil {
+		return nil, err
+	}
+	files, err := filesOf(m)
+	if err == nil {
+		defer r.blocks.cache.noteJob(jobOfHistory(history), files)
+		err = restoreInto(ctx, t, root, dir, files)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restore checkpoint %d of %s: %w", c.GetNumber(), history, err)
+	}
+	return files, nil
 }
 
 // inFolder returns the files below a folder, with paths made relative to it; nil: there is no such

@@ -22,6 +22,8 @@ type scanner struct {
 	stored  *storedFiles // only read
 	// openFiles are the files that are open for writing, by path.
 	openFiles map[string]*openFileState
+	logs      growingLogs
+	excluded  *Exclusions // nil: nothing
 	// listTime is the time spent listing since the last ScanPause.
 	listTime time.Duration
 }
@@ -48,7 +50,9 @@ func (s *scanner) listFiles(root *os.Root) ([]*file, error) {
 	begin := time.Now()
 	files, err := listTree(root)
 	if err == nil {
+		files = s.excluded.removeFrom(files)
 		s.noteOpenFiles(root, files)
+		s.logs = s.logs.afterScan(root, files, begin)
 	}
 	s.listTime += time.Since(begin)
 	return files, err
@@ -303,7 +307,10 @@ func (s *scanner) openCopies() (*os.File, error) {
 
 // captureAtPause takes a snapshot of the directory, in which hot files are copied.
 func (s *scanner) captureAtPause(root *os.Root, m *quietPeriod) ([]*file, error) {
-	c := &capture{root: root, isStored: s.stored.has, noteOpen: func(f *file) { s.noteOpen(root, f) }, copies: m.copies}
+	c := &capture{root: root, isStored: s.stored.has, excluded: s.excluded, copies: m.copies, noteOpen: func(f *file) {
+		s.noteOpen(root, f)
+		s.logs.markIfLog(f)
+	}}
 	if err := m.copies.Truncate(0); err != nil {
 		return nil, err
 	}
