@@ -20,6 +20,14 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 		return "distributions of parameters"
 	case spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED:
 		return "`metric.score`"
+	case len(spec.GetCheckpoint().GetResumeArgs()) > 0:
+		return "`checkpoint.resumeArgs`"
+	case spec.GetCheckpoint().GetWholeDir():
+		return "`checkpoint: {dir: .}`"
+	case spec.GetCheckpoint().GetRank0Saves():
+		return "`checkpoint: {ranks: rank0}`"
+	case len(spec.GetCheckpoint().GetMatchParams()) > 0 || spec.GetCheckpoint().GetMatchIndex():
+		return "`checkpoint.match`"
 	case len(spec.GetMetric().GetOver()) > 0:
 		return "`metric.over`"
 	case spec.GetHasFormats() && (hasFormatForFalse(spec.GetRun()) || slices.ContainsFunc(spec.GetCommand(), hasFormatForFalse)):

@@ -174,7 +174,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
 	if c := d.Spec.GetCheckpoint(); c != nil && !j.Hidden {
 		when := "every " + render.Duration(cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, saver.DefaultEvery))
-		if d.Spec.GetMultiNode() != nil {
+		if d.Spec.GetMultiNode() != nil && !c.GetRank0Saves() {
 			when = "when all ranks commit"
 		}
 		f.add("checkpoint", "%s, %s: `volley checkpoint ls %s`", cmp.Or(c.GetDir(), saver.DefaultDir), when, d.Job.GetId())

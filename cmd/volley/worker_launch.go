@@ -9,6 +9,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -87,9 +88,9 @@ func prepareLaunch(ctx context.Context, a *app, o *workerOptions) (removeData fu
 		parents = []string{o.data}
 	}
 	for _, parent := range parents {
-		if o.data, err = makeLaunchDir(parent, dataDirMode(box)); err == nil {
-			removeAbandonedLaunchDirs(ctx, parent)
-			return func() { _ = stage.RemoveAll(o.data) }, nil // the next worker tries again
+		removeAbandonedLaunchDirs(ctx, parent)
+		if o.data, err = makeLaunchDir(parent, a.getenv("USER"), dataDirMode(box)); err == nil {
+			return removerOfLaunchDir(o.data), nil
 		}
 	}
 	return nil, fmt.Errorf("worker directory: %w; name another place with --data", err)
@@ -104,15 +105,41 @@ func shortHostName(host string) string {
 	return short
 }
 
-func makeLaunchDir(parent string, mode os.FileMode) (string, error) {
+// makeLaunchDir takes the first free name of the user's. So a worker usually has the same path on each machine and in
+// each launch, and so have the tasks that resume there.
+func makeLaunchDir(parent, user string, mode os.FileMode) (string, error) {
 	if err := os.MkdirAll(parent, mode); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(parent, launchDirPrefix)
-	if err != nil {
-		return "", err
+	for n := 0; ; n++ {
+		dir := filepath.Join(parent, fmt.Sprintf("%s%08x-%d", launchDirPrefix, crc32.ChecksumIEEE([]byte(user)), n))
+		if err := os.Mkdir(dir, 0o700); err == nil {
+			return dir, os.Chmod(dir, mode)
+		} else if !errors.Is(err, os.ErrExist) {
+			return "", err
+		}
 	}
-	return dir, os.Chmod(dir, mode)
+}
+
+// removerOfLaunchDir returns a function that removes the directory that is at a path now. That spares one which
+// another worker has made there since. What it fails to remove, the next worker tries again.
+func removerOfLaunchDir(dir string) func() {
+	held, err := os.Open(dir) // so that no other directory gets its inode
+	if err != nil {
+		return func() {}
+	}
+	return func() {
+		defer held.Close()
+		was, _ := held.Stat()
+		now, _ := os.Lstat(dir)
+		if os.SameFile(was, now) {
+			aside := filepath.Join(filepath.Dir(dir), launchDirPrefix+rand.Text())
+			if err := os.Rename(dir, aside); err != nil && !errors.Is(err, os.ErrNotExist) {
+				aside = dir
+			}
+			_ = stage.RemoveAll(aside)
+		}
+	}
 }
 
 // removeAbandonedLaunchDirs removes what killed workers of this user have left in parent, as far as it can.
@@ -129,8 +156,12 @@ func removeAbandonedLaunchDirs(ctx context.Context, parent string) {
 			continue
 		}
 		if lock, err := dirlock.Acquire(ctx, worker.LockPaths(dir)[0], dirlock.Options{SkipRecent: true}); err == nil {
+			remove := func() {}
+			if _, err := os.Stat(path); err == nil { // else a new worker has taken the name
+				remove = removerOfLaunchDir(dir)
+			}
 			_ = lock.Release()
-			_ = stage.RemoveAll(dir)
+			remove()
 		}
 	}
 }

@@ -12,6 +12,9 @@ const FormatScores = 9
 
 // needsFormat9 reports whether a worker without Hello.knows_format9 would ignore something that the tasks of a job need.
 func needsFormat9(spec *volleyv1.JobSpec) bool {
+	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 || c.GetWholeDir() || c.GetRank0Saves() {
+		return true
+	}
 	return sharding.SweepFeatureOfFormat9(spec) != "" ||
 		spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED ||
 		sharding.HasFormatsForFalse(spec)

@@ -50,12 +50,13 @@ var layers = []layer{
 		folder: "internal/data/dataset", allow: []string{"proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
+	{folder: "internal/job/resumeargs", allow: []string{"proto", "sharding", "internal"}, reason: "client and coordinator check what the worker will do"},
 	{
 		folder: "internal/job/outputpaths", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/destination"},
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/wandb", "internal/job/tpe", "proto", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/wandb", "internal/job/tpe", "proto", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -164,7 +165,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"internal/job/tpe", "proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"internal/job/tpe", "proto", "sharding", "internal", "internal/job/resumeargs", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -286,7 +287,7 @@ var layers = []layer{
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/fetch", allow: []string{"sharding", "internal/data/dataset/remote", "worker/stage"}, tests: []string{"internal"}, reason: "it downloads the objects of records; which task has them, it is told"},
 	{folder: "worker/workdir", allow: []string{"worker/stage"}, reason: "directories with the files of a job; it knows no process"},
-	{folder: "worker/retention", allow: []string{"internal", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
+	{folder: "worker/retention", allow: []string{"internal", "worker/workdir", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
 	{folder: "worker/script", allow: []string{"proto", "sharding", "worker/stage"}, reason: "a job's text becomes a command line and a file"},
 	{
 		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/runner", "worker/spool"},
@@ -294,7 +295,7 @@ var layers = []layer{
 	},
 	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
-		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "worker/checkpoint"},
+		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
 	},
 	{
@@ -333,7 +334,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/destination", "internal/job/outputpaths", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/resumeargs"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -173,6 +174,9 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 	scriptFile := ""
 	if p.shell != nil {
 		line, err := b.expand(p.shell, c)
+		if err == nil && len(c.resumeArgs) > 0 && p.script.File() == nil {
+			line, err = resumeargs.InsertIntoScript(line, c.resumeArgs)
+		}
 		if err != nil {
 			return fmt.Errorf("run: %w", err)
 		}
@@ -194,6 +198,9 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 			return errors.New("command: it has no words with these parameters")
 		}
 	}
+	if p.shell == nil || p.script.File() != nil {
+		b.args = append(b.args, c.resumeArgs...)
+	}
 	for _, e := range p.env {
 		v, err := b.expand(e.value, c)
 		if err != nil {
@@ -208,6 +215,21 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		b.prependPythonPath(c.dir)
 	}
 	return nil
+}
+
+// expandTexts parses and expands templates that are not worth preparing.
+func (b *commandBuilder) expandTexts(c *execution, templates []string) ([]string, error) {
+	texts := make([]string, len(templates))
+	for i, text := range templates {
+		t, err := parseTemplate(c.task.Spec, text)
+		if err == nil {
+			texts[i], err = b.expand(t, c)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return texts, nil
 }
 
 // addCommandWords adds what one item of `command` stands for.

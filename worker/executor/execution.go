@@ -5,6 +5,7 @@ package executor
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -39,6 +40,10 @@ type execution struct {
 	metricFiles  *metricfiles.Reader // nil: they are not read
 	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 
+	// homeDir is where attemptDir belongs, while that is a stable path; else empty.
+	homeDir    string
+	resumeArgs []string // to add to its command
+
 	// ownInputs are the files that this task alone gets from other jobs, and project has them beside those of its job.
 	ownInputs []*volleyv1.Input
 	project   *stage.Project
@@ -53,6 +58,24 @@ type execution struct {
 
 func (c *execution) outputRef() output.Ref {
 	return output.Ref{Job: c.task.Job, Index: c.index, Attempt: c.task.Attempt}
+}
+
+// noteMove updates the paths after attemptDir was renamed.
+func (c *execution) noteMove(to string) {
+	from := c.attemptDir
+	for _, path := range []*string{&c.dir, &c.attemptDir, &c.recordsPath, &c.resultsPath} {
+		if rest, ok := strings.CutPrefix(*path, from); ok {
+			*path = to + rest
+		}
+	}
+}
+
+// pathAtHome returns a path in its directory as one that stays its own after its end.
+func (c *execution) pathAtHome(path string) string {
+	if c.homeDir == "" || path == "" {
+		return path
+	}
+	return c.homeDir + strings.TrimPrefix(path, c.attemptDir)
 }
 
 // resultsPathFor returns the path of the file for its rows, once dir is set.

@@ -199,7 +199,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		return err
 	}
 	without := ""
-	if c := j.Spec.GetCheckpoint(); c != nil {
+	if c := j.Spec.GetCheckpoint(); c != nil && !c.GetWholeDir() {
 		// That directory is filled from the task's last checkpoint, not with files from a run by hand.
 		without = filepath.Join(prep.startSubdir, cmp.Or(c.GetDir(), saver.DefaultDir))
 	}

@@ -178,19 +178,17 @@ func Open(cfg Config) (p *Processes, err error) {
 		}
 		err = errors.Join(workdir.RemoveSpares(p.work), uvproject.RemoveLeftovers(p.work, running))
 	}
-	if err == nil && p.identity.crashed {
-		workdir.StripAbandoned(p.work, func(dir string) bool {
-			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return taskfile.AttemptDir(p.work, x.dir) == dir })
-		})
+	if err == nil {
+		p.Savers, err = p.openSavers()
+	}
+	if err == nil {
+		p.cleanAbandonedDirs()
 	}
 	if err == nil {
 		p.Cleaner, err = retention.Open(retention.Config{
 			Dir: p.cfg.DataDir, Work: p.work, Output: p.Output, Inputs: p.stage, KeepFor: p.cfg.Retention, Logger: p.log,
 			Unneeded: p.cfg.Unneeded, Ask: cfg.Agent.AskUnneeded, Removed: p.Archiver.RemoveJobs,
 		})
-	}
-	if err == nil {
-		p.Savers, err = p.openSavers()
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Output.Close())
@@ -251,18 +249,19 @@ func (p *Processes) newArchiver() *logs.Archiver {
 // openSavers must be called after the adopted tasks are known.
 func (p *Processes) openSavers() (*saver.Manager, error) {
 	return saver.Open(saver.Config{
-		DataDir:    p.cfg.DataDir,
-		WorkRoot:   p.work,
-		Node:       p.cfg.Name,
-		Store:      p.cfg.Store,
-		StoreLag:   p.cfg.StoreLag,
-		CacheBytes: p.cfg.BlockCache,
-		Peers:      p.cfg.BlockPeers,
-		OtherUser:  p.sandbox != nil && !p.sandbox.opts.User.None,
-		Logger:     p.log,
-		ClusterID:  p.cfg.Agent.AwaitClusterID,
-		MachineEnd: p.cfg.Agent.MachineEnd,
-		EndMargin:  p.cfg.EndMargin,
+		DataDir:      p.cfg.DataDir,
+		WorkRoot:     p.work,
+		StripProject: stage.StripAbandoned,
+		Node:         p.cfg.Name,
+		Store:        p.cfg.Store,
+		StoreLag:     p.cfg.StoreLag,
+		CacheBytes:   p.cfg.BlockCache,
+		Peers:        p.cfg.BlockPeers,
+		OtherUser:    p.sandbox != nil && !p.sandbox.opts.User.None,
+		Logger:       p.log,
+		ClusterID:    p.cfg.Agent.AwaitClusterID,
+		MachineEnd:   p.cfg.Agent.MachineEnd,
+		EndMargin:    p.cfg.EndMargin,
 		IsAdopted: func(lease, index uint64) bool {
 			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return x.Lease == lease && x.index == index })
 		},
@@ -808,10 +807,31 @@ func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
 	return s
 }
 
+// cleanAbandonedDirs tidies the working directories of the tasks that have died with an earlier process.
+func (p *Processes) cleanAbandonedDirs() {
+	isAdopted := func(dir string) bool {
+		return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return taskfile.AttemptDir(p.work, x.dir) == dir })
+	}
+	if err := workdir.FreeStablePaths(p.work, isAdopted); err != nil {
+		p.log.Warn("cannot move the directory of a killed task", "error", err)
+	}
+	if p.identity.crashed {
+		workdir.StripAbandoned(p.work, func(dir string) bool { return isAdopted(dir) || p.Savers.NeedsUntouched(dir) })
+	}
+}
+
+// moveAdoptedHome frees the stable path of an adopted task that has ended, if it still has one.
+func (p *Processes) moveAdoptedHome(x *Adopted) {
+	if err := workdir.MoveHome(taskfile.AttemptDir(p.work, x.dir)); err != nil {
+		p.log.Warn("cannot move the directory of a task that has ended", "job", x.Job, "index", x.index, "error", err)
+	}
+}
+
 // RecoverResult stores in r the result of t, which is the adopted task x and has ended without being
 // reported. next is the adopted task after x; nil: none.
 func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	if x.ownDir {
+		p.moveAdoptedHome(x)
 		defer stage.StripAbandoned(taskfile.AttemptDir(p.work, x.dir))
 	}
 	p.adoptRemoteShells(t)

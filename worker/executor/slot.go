@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -84,7 +85,9 @@ type Slot struct {
 	current execution
 	spec    runner.Spec
 	saver   *saver.Saver // nil: the task has no checkpoints
-	errPath string       // file of its standard error, if it has a checkpoint hook
+	// leftStablePath is where the last process ran, until removeDeadLink.
+	leftStablePath string
+	errPath        string // file of its standard error, if it has a checkpoint hook
 }
 
 func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Waits) *Slot {
@@ -119,6 +122,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 		r.SetNotStarted(err)
 		return
 	}
+	defer s.removeDeadLink()
 	s.outputs = newTaskOutputs(s, t)
 	defer s.outputs.close(r)
 	s.p.fused.add(t)
@@ -522,7 +526,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		b.env.Set(checkpointVariable, s.saver.Dir())
 		if dir := s.saver.RanksDir(); dir != "" {
 			b.env.Set(ranksVariable, dir)
-		} else {
+		} else if t.MultiNode == nil {
 			b.env.Set(requeueVariable, filepath.Join(c.dir, requeueName))
 		}
 	}
@@ -865,7 +869,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
 		}
 	}
-	recycled := c.ownDir && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.attemptDir, c.stragglers)
+	recycled := c.ownDir && c.homeDir == "" && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.attemptDir, c.stragglers)
 	if recycled {
 		c.ownDir = false // the task left nothing, as most do
 	}
@@ -970,6 +974,7 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 // nothing in it.
 func (s *Slot) leaveDir(c *execution) {
 	s.outputs.awaitRecords()
+	s.leaveStablePath(c)
 	if len(c.ownInputs) > 0 {
 		_ = s.p.stage.Release(c.ownInputs) // the next sweep of the store removes what is left
 		c.ownInputs = nil
@@ -1063,8 +1068,8 @@ func (s *Slot) runHalves(t *Task, first, count uint64, parts []partResult) []par
 	return parts
 }
 
-// newSaver returns nil if the task has no checkpoints.
-func (s *Slot) newSaver(c *execution) *saver.Saver {
+// newSaver returns nil if the task has no checkpoints. dirName is saver.Task.DirName.
+func (s *Slot) newSaver(c *execution, dirName string) *saver.Saver {
 	t := c.task
 	if t.Spec.GetCheckpoint() == nil || !c.ownDir || t.Spec.GetMultiNode() != nil && t.MultiNode == nil {
 		return nil
@@ -1075,6 +1080,10 @@ func (s *Slot) newSaver(c *execution) *saver.Saver {
 		Outputs: s.outputs.forCheckpoints(c),
 		Signal:  t.signal,
 		RunHook: func(ctx context.Context, command string) error { return s.runHook(ctx, t, command) },
+	}
+	task.HomeDir, task.DirName = c.homeDir, dirName
+	if c.mapTask != nil {
+		task.AttemptFiles = []string{records.FileName}
 	}
 	if g := t.MultiNode; g != nil {
 		task.MultiNode = &saver.MultiNode{Ranks: g.WorldSize(), Fence: multinode.Fence(g.Start), AllHere: len(g.NodesHere) >= int(g.Nodes)}
@@ -1095,7 +1104,7 @@ func (s *Slot) setSaver(sv *saver.Saver) {
 // restoreCheckpoint restores the last checkpoint of the task's earlier attempts and starts its saver. It
 // waits for the store until the task is stopped.
 func (s *Slot) restoreCheckpoint(c *execution) error {
-	sv := s.newSaver(c)
+	sv := s.newSaver(c, "")
 	if sv == nil {
 		return nil
 	}
@@ -1114,20 +1123,101 @@ func (s *Slot) restoreCheckpoint(c *execution) error {
 		case <-ctx.Done():
 		}
 	}()
-	err := sv.Restore(ctx)
+	name, err := sv.AwaitDirName(ctx)
+	if err == nil {
+		sv = s.newSaver(c, s.enterStablePath(ctx, c, name))
+		err = sv.Restore(ctx)
+	}
 	switch {
 	case err == nil:
 		s.setSaver(sv)
+		if c.task.Spec.GetCheckpoint().GetWholeDir() {
+			c.staleResults = selfreport.StampIn(c.dir)
+		}
+		return s.resolveResumeArgs(c)
 	case errors.Is(err, saver.ErrNoSharedStore):
 		return &limit.RefusedError{Reason: err.Error()}
 	}
 	return err
 }
 
+// resolveResumeArgs sets c.resumeArgs if the restored checkpoint has something to resume.
+func (s *Slot) resolveResumeArgs(c *execution) error {
+	spec := c.task.Spec.GetCheckpoint()
+	if len(spec.GetResumeArgs()) == 0 {
+		return nil
+	}
+	texts, err := s.command.expandTexts(c, append([]string{spec.GetResumeIf()}, spec.GetResumeArgs()...))
+	if err == nil {
+		c.resumeArgs, err = s.saver.ResolveResumeArgs(texts[1:], texts[0])
+	}
+	if err != nil {
+		return fmt.Errorf("checkpoint.resumeArgs: %w", err)
+	}
+	return nil
+}
+
+// enterStablePath moves the task's directory to the path with the name that its checkpoints have, or if another task is
+// there, to one of its own. It returns the name to store with them; empty: none.
+func (s *Slot) enterStablePath(ctx context.Context, c *execution, earlier string) string {
+	t, home := c.task, c.attemptDir
+	index, rank := c.index, uint64(0)
+	if t.MultiNode != nil {
+		index, rank = 0, c.index
+	}
+	// An attempt that has lost its lease may still be stopping.
+	ctx, cancel := context.WithTimeout(ctx, Grace(t.Spec)+time.Second)
+	defer cancel()
+	var err error
+	for _, name := range []string{earlier, workdir.StableName(t.JobID, index, 0), workdir.StableName(t.JobID, index, t.Lease)} {
+		stable := workdir.StablePath(s.p.work, name, rank)
+		if stable == "" {
+			continue
+		}
+		for ctx.Err() == nil && workdir.IsUsedBySameTask(stable, home) {
+			_ = clock.Sleep(ctx, 50*time.Millisecond)
+		}
+		if err = s.workdir.MoveToStablePath(home, stable); err != nil {
+			continue
+		}
+		c.homeDir = home
+		c.noteMove(stable)
+		if rank > 0 {
+			return ""
+		}
+		return name
+	}
+	s.p.log.Warn("a task with checkpoints runs at another path than its other attempts", "job", t.JobID, "index", c.index, "error", err)
+	return ""
+}
+
+// leaveStablePath undoes enterStablePath.
+func (s *Slot) leaveStablePath(c *execution) {
+	if c.homeDir == "" {
+		return
+	}
+	if err := s.workdir.MoveHome(c.attemptDir, c.homeDir); err != nil {
+		s.p.log.Warn("cannot move the directory of a task that has ended", "job", c.task.JobID, "index", c.index, "error", err)
+		return
+	}
+	s.leftStablePath = c.attemptDir
+	s.outputs.noteMove(c.attemptDir, c.homeDir)
+	c.noteMove(c.homeDir)
+	c.homeDir = ""
+}
+
+// removeDeadLink removes the last trace of a task with checkpoints that has left no files.
+func (s *Slot) removeDeadLink() {
+	if s.leftStablePath != "" {
+		workdir.RemoveDeadLink(s.leftStablePath)
+		s.leftStablePath = ""
+	}
+}
+
 // resumeSaver starts the saver of an adopted task, and returns when the task started; zero: it has no
 // checkpoints.
 func (s *Slot) resumeSaver(c *execution) time.Time {
-	sv := s.newSaver(c)
+	sv := s.newSaver(c, "")
 	if sv == nil {
 		s.setSaver(nil) // its socket expects one until now
 		return time.Time{}
@@ -1256,6 +1346,12 @@ func (s *Slot) awaitLostTask(r *Result) bool {
 // awaitAdopted waits for the end of t, which is the adopted task x.
 func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 	defer t.Metrics.Forget()
+	defer func() {
+		if !r.Abandoned {
+			s.p.moveAdoptedHome(x)
+			s.removeDeadLink()
+		}
+	}()
 	proc, err := s.supervised.adopt(x.Seq)
 	if err != nil {
 		// If this agent is detaching already, the task runs on.
@@ -1318,6 +1414,10 @@ func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	if stable := workdir.StablePathOf(s.current.attemptDir); stable != "" {
+		s.current.homeDir = s.current.attemptDir
+		s.current.noteMove(stable)
+	}
 	s.current.hasShellFile = t.Spec.GetRun() != ""
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {

@@ -255,6 +255,20 @@ func (o *taskOutputs) removeRestoredLater(c *execution, sv *saver.Saver) {
 	}
 }
 
+// noteMove follows the renaming of an attempt's directory, after awaitRecords.
+func (o *taskOutputs) noteMove(from, to string) {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, dir := range slices.Concat(o.dirs, o.restored) {
+		if dir.Top == from {
+			dir.Top = to
+		}
+	}
+}
+
 // setInterrupted takes back the success of a task whose outputs are not all stored.
 func (o *taskOutputs) setInterrupted(r *Result) {
 	r.Outcome, r.Reason, r.parts = volleyv1.Outcome_OUTCOME_KILLED, outputfiles.ErrInterrupted.Error(), nil

@@ -54,7 +54,7 @@ func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Posit
 	*m = supervisorv1.TaskRecord{
 		Job: t.Job, Lease: t.Lease, Attempt: t.Attempt, Index: c.index, Count: c.count, TaskIndex: t.Index, TaskCount: t.Count,
 		OutputSegment: place.Segment, StdoutOffset: place.Start[0], StderrOffset: place.Start[1],
-		Dir: c.dir, OwnDir: c.ownDir, RecordsPath: c.recordsPath, SocketPath: c.socket,
+		Dir: c.pathAtHome(c.dir), OwnDir: c.ownDir, RecordsPath: c.pathAtHome(c.recordsPath), SocketPath: c.socket,
 		StaleResultsInode: c.staleResults.Inode, StaleResultsSize: c.staleResults.Size, StaleResultsModifiedUnixNs: c.staleResults.Modified,
 		Devices: uuids, DeviceShareMilli: t.Devices.ShareMilli, DeviceMemoryBytes: t.Devices.MemoryBytes,
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/workdir"
 )
 
 const (
@@ -338,6 +339,7 @@ func RemoveUnneeded(out *output.Store, work string, unneeded func(jobs []uint64)
 }
 
 func removeJob(out *output.Store, work string, number uint64, id string) error {
+	defer workdir.RemoveDeadLinks(work, id)
 	return errors.Join(out.RemoveJob(number), os.RemoveAll(filepath.Join(work, id)))
 }
 
@@ -346,7 +348,7 @@ func jobsWithFiles(out *output.Store, work string) []uint64 {
 	jobs := out.Jobs()
 	entries, _ := os.ReadDir(work) // none: no task has run
 	for _, e := range entries {
-		if n, err := strconv.ParseUint(e.Name(), 10, 64); err == nil {
+		if n, err := strconv.ParseUint(e.Name(), 10, 64); err == nil && n > 0 { // 0 has the stable paths of all jobs
 			jobs = append(jobs, n)
 		}
 	}

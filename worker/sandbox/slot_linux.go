@@ -231,16 +231,16 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 	}
 	if work := t.box.opts.Work; work != "" && dir != work && IsWithin(dir, work) {
 		dir := taskfile.AttemptDir(work, dir)
-		if err := t.chownUvProject(dir, env); err != nil {
+		if err := t.chownUvProject(filepath.Join(work, job), env); err != nil { // a stable path does not tell the job
+			return nil, err
+		}
+		if err := makePrivate(dir, t.id); err != nil { // first: it skips a directory that the user has, and saved may be dir
 			return nil, err
 		}
 		if saved != "" && IsWithin(saved, dir) {
 			if err := errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id)); err != nil {
 				return nil, err
 			}
-		}
-		if err := makePrivate(dir, t.id); err != nil {
-			return nil, err
 		}
 	}
 	if p := privateDirOf(dir); t.ns != nil && p != "" && !t.box.isVisible(dir) {
@@ -249,7 +249,7 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 	return env, nil
 }
 
-// chownUvProject gives the slot's user the copy of the project in which uv makes the environment, if the task in dir has one.
+// chownUvProject gives the slot's user the copy of the project in which uv makes the environment, if the job with the directory dir has one.
 func (t *Slot) chownUvProject(dir string, env []string) error {
 	for _, item := range env {
 		if value, ok := strings.CutPrefix(item, uvproject.Variable+"="); ok {

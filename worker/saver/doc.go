@@ -19,7 +19,9 @@
 // to the newest one when checkpoint.every has passed, and when the task has ended.
 //
 // The ranks of a multi-node job share one history, and commit only when all of them ask at the
-// same step or all end successfully.
+// same step or all end successfully. With Checkpoint.rank0_saves they have no folders: rank 0 saves like a single
+// task, and the others only restore. Without it, rank 0 does the same for what it writes beside the folders of the
+// ranks, until it commits or ends with files in its own.
 //
 // When the machine is about to be shut down and the time is too short for all uploads, those that save
 // most work per byte run first.

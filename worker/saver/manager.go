@@ -67,6 +67,8 @@ type Config struct {
 	// IsAdopted says whether this process takes over a task of an earlier one, which then needs no
 	// Rescue. Only Open calls it.
 	IsAdopted func(lease, index uint64) bool
+	// StripProject removes the project's files from a working directory for which NeedsUntouched was true. It may be nil.
+	StripProject func(workDir string)
 	// Report is called for each new checkpoint, after the store has it.
 	Report func(Committed)
 }
@@ -227,11 +229,16 @@ func (m *Manager) StartRescues() (started []*Rescue) {
 			case <-m.rescueCtx.Done():
 			}
 		})
-		if r.record.StartedMs != 0 {
+		if r.record.StartedMs != 0 && r.Task.MultiNode == nil { // one rank cannot hold the lease of all
 			started = append(started, r)
 		}
 	}
 	return started
+}
+
+// NeedsUntouched reports whether a rescue will judge a save by the times of the project's folders in workDir.
+func (m *Manager) NeedsUntouched(workDir string) bool {
+	return slices.ContainsFunc(m.rescues, func(r *Rescue) bool { return r.Task.WorkDir == workDir && r.saver.isWholeDir() })
 }
 
 // StopRescues leaves what is not saved yet to the next process. It does not block.
@@ -247,12 +254,14 @@ func (m *Manager) rescueSources(ctx context.Context, t *Task) error {
 	if len(m.rescues) == 0 {
 		return nil
 	}
-	histories := []string{HistoryName("", t.JobID, t.Index)}
-	for _, s := range sourcesOf(t.Spec.GetCheckpoint(), "", t.Index) {
+	job, index := t.HistoryOwner()
+	histories := []string{HistoryName("", job, index)}
+	for _, s := range sourcesOf(t.Spec, "", index) {
 		histories = append(histories, s.History)
 	}
 	for _, r := range m.rescues {
-		if !slices.Contains(histories, HistoryName("", r.Task.JobID, r.Task.Index)) {
+		job, index := r.Task.HistoryOwner()
+		if !slices.Contains(histories, HistoryName("", job, index)) {
 			continue
 		}
 		if err := r.saveAndRemove(ctx); err != nil {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
 // unsavedRecord is what the next worker process needs to save the directory of a task if this one
@@ -23,10 +24,14 @@ type unsavedRecord struct {
 	Lease   uint64 `json:"lease"`
 	// WorkDir is relative to Config.WorkRoot.
 	WorkDir string `json:"dir"`
-	// Spec is an encoded JobSpec with only its checkpoint and metric.
+	// Spec is an encoded JobSpec with only its checkpoint, metric and sweep point.
 	Spec []byte `json:"spec"`
 	// Outputs is Task.Outputs.
 	Outputs *Outputs `json:"outputs,omitempty"`
+	// Excluded is what the checkpoints leave out; nil: nothing.
+	Excluded *checkpoint.Exclusions `json:"excluded,omitempty"`
+	// MultiNode is set for a rank 0 that saves for all ranks.
+	MultiNode *MultiNode `json:"multiNode,omitempty"`
 	// StartedMs is when the task was started, in Unix milliseconds. 0: it was not, and its directory
 	// has only what came from the store.
 	StartedMs int64 `json:"began"`

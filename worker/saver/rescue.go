@@ -41,10 +41,11 @@ type Rescue struct {
 func newRescue(m *Manager, rec unsavedRecord) *Rescue {
 	r := &Rescue{record: rec, lock: make(chan struct{}, 1), tried: make(chan struct{}), Task: Task{
 		ClusterID: rec.Cluster, JobID: rec.JobID, Index: rec.Index, Attempt: rec.Attempt, Lease: rec.Lease,
-		Spec: &volleyv1.JobSpec{}, WorkDir: filepath.Join(m.cfg.WorkRoot, rec.WorkDir), Outputs: rec.Outputs,
+		Spec: &volleyv1.JobSpec{}, WorkDir: filepath.Join(m.cfg.WorkRoot, rec.WorkDir), Outputs: rec.Outputs, MultiNode: rec.MultiNode,
 	}}
 	err := proto.Unmarshal(rec.Spec, r.Task.Spec)
-	r.saver = newSaver(m, r.Task)
+	r.saver = newDirSaver(m, r.Task)
+	r.saver.excluded = rec.Excluded
 	if err != nil {
 		r.saver.log.Warn("checkpoint directory of a killed task is not saved; it stays in its working directory", "error", err)
 		r.saver.removeRecord()
@@ -132,6 +133,9 @@ func (r *Rescue) saveAndRemove(ctx context.Context) error {
 			_ = clock.Sleep(ctx, retryInterval) // the next round sees a context that has ended
 			continue
 		}
+		if strip := s.manager.cfg.StripProject; strip != nil && s.isWholeDir() {
+			strip(r.Task.WorkDir)
+		}
 		r.done = true
 		return nil
 	}
@@ -170,6 +174,9 @@ func (r *Rescue) removeRestoredFiles() {
 	if o := r.Task.Outputs; o != nil {
 		ofOutputs, _ := filepath.Glob(filepath.Join(r.Task.WorkDir, o.Subdir, checkpoint.PartPrefix+"*")) // it fails as the first does
 		parts = append(parts, ofOutputs...)
+	}
+	if s.isWholeDir() {
+		parts = []string{r.Task.WorkDir}
 	}
 	for _, part := range parts {
 		err = errors.Join(err, os.RemoveAll(part))

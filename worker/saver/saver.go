@@ -11,7 +11,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text/why"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -50,9 +52,16 @@ type Saver struct {
 	dir     string        // the checkpoint directory
 	every   time.Duration // checkpoint.every
 	// fence is the fencing token under which the history is written.
-	fence   uint64
-	rank    *rankSaver // nil: the task is no rank of a multi-node job
-	trigger *trigger   // nil: the task decides when it writes the directory
+	fence uint64
+	rank  *rankSaver // nil: the task is no rank with a folder of its own
+	// beside saves what rank 0 writes beside the folders of the ranks, until the ranks commit; nil: nothing does.
+	beside atomic.Pointer[Saver]
+	// onlyRestores: the task is a rank for which rank 0 saves.
+	onlyRestores bool
+	// excluded is what checkpoints leave out of dir, or nil. project is what the task was given; nil after Resume.
+	excluded, project *checkpoint.Exclusions
+	resumeArgs        resumeargs.Args
+	trigger           *trigger // nil: the task decides when it writes the directory
 	// beganEmpty: Restore has found no checkpoint.
 	beganEmpty bool
 	handedOver bool // see IsHandedOver
@@ -85,6 +94,7 @@ type Saver struct {
 	syncCancel     atomic.Pointer[context.CancelFunc]
 	commitRequests chan commitRequest
 	pauseRequests  chan pauseRequest
+	stopOnce       sync.Once
 	cancelRun      context.CancelFunc
 	done           chan struct{} // closed when run has returned
 }
@@ -109,6 +119,20 @@ type pauseRequest struct {
 type commitFunc func(ctx context.Context, dir string, note *checkpointv1.Note) (*checkpointv1.Commit, error)
 
 func newSaver(m *Manager, t Task) *Saver {
+	s, spec := newDirSaver(m, t), t.Spec.GetCheckpoint()
+	switch {
+	case t.MultiNode == nil:
+	case !spec.GetRank0Saves():
+		s.rank = &rankSaver{ranksDir: s.dir, ownOnly: spec.GetOwnRanks()}
+		s.dir = filepath.Join(s.dir, checkpoint.RankFolder(t.Index))
+	case t.Index != 0:
+		s.onlyRestores, s.task.Outputs = true, nil
+	}
+	return s
+}
+
+// newDirSaver returns a saver of checkpoint.dir itself, even for a rank.
+func newDirSaver(m *Manager, t Task) *Saver {
 	spec := t.Spec.GetCheckpoint()
 	s := &Saver{
 		manager:        m,
@@ -125,16 +149,41 @@ func newSaver(m *Manager, t Task) *Saver {
 	}
 	s.trigger = newTrigger(&s.task)
 	if t.MultiNode != nil {
-		s.rank = &rankSaver{ranksDir: s.dir, ownOnly: spec.GetOwnRanks()}
-		s.dir, s.fence = filepath.Join(s.dir, checkpoint.RankFolder(t.Index)), t.MultiNode.Fence
+		s.fence = t.MultiNode.Fence
 	}
 	return s
 }
 
+// newBesideSaver returns a value for s.beside.
+func (s *Saver) newBesideSaver() *Saver {
+	beside := newDirSaver(s.manager, s.task)
+	beside.excluded = &checkpoint.Exclusions{RankFolders: s.task.MultiNode.Ranks}
+	return beside
+}
+
+// writesOnlyBeside reports whether a rank has files beside its folder, and none in it.
+func (s *Saver) writesOnlyBeside() bool {
+	return !hasEntries(s.dir) && hasEntries(s.RanksDir(), filepath.Base(s.dir))
+}
+
+// dropBesideSaver is for ranks that turn out to use their own folders.
+func (s *Saver) dropBesideSaver() {
+	if beside := s.beside.Swap(nil); beside != nil {
+		beside.Stop()
+		beside.removeRecord()
+		s.manager.removeRunning(beside)
+	}
+}
+
+// isWholeDir reports whether the checkpoint directory is that in which the task starts.
+func (s *Saver) isWholeDir() bool { return s.task.Spec.GetCheckpoint().GetWholeDir() }
+
+func (s *Saver) startDir() string { return filepath.Join(s.task.WorkDir, s.task.StartSubdir) }
+
 // Dir is the directory that the task saves into.
 func (s *Saver) Dir() string { return s.dir }
 
-// RanksDir has the directories of all ranks; empty: the task is no rank.
+// RanksDir has the directories of all ranks; empty: the task is no rank, or rank 0 saves for all.
 func (s *Saver) RanksDir() string {
 	if s.rank == nil {
 		return ""
@@ -147,17 +196,34 @@ func (s *Saver) Status() *Status {
 	if s == nil {
 		return nil
 	}
+	if status := s.beside.Load().Status(); status != nil && !status.SavedAt.IsZero() {
+		return status
+	}
 	return s.status.Load()
 }
 
 // Before the task starts.
 
+// AwaitDirName returns the Task.DirName of the attempt that the task continues; empty: there is none. It waits as Restore
+// does, and touches no file of the task.
+func (s *Saver) AwaitDirName(ctx context.Context) (string, error) {
+	if err := s.retryBeforeStart(ctx, s.openBeforeStart); err != nil {
+		return "", err
+	}
+	return s.history.DirName(), nil
+}
+
 // Restore puts the last checkpoint of earlier attempts into the directory and starts saving. It waits for
 // an unreachable store until ctx ends, since starting from scratch would discard the saved work. If it
 // returns nil, Stop and Finish must follow.
 func (s *Saver) Restore(ctx context.Context) error {
+	s.project = checkpoint.ExcludeProject(s.startDir())
+	s.project.Names = s.task.AttemptFiles
+	if s.isWholeDir() {
+		s.excluded = s.project
+	}
 	s.writeRecord(time.Time{})
-	if err := s.restoreWithRetries(ctx); err != nil {
+	if err := s.retryBeforeStart(ctx, s.restoreOnce); err != nil {
 		s.removeRecord()
 		return err
 	}
@@ -172,17 +238,23 @@ func (s *Saver) Resume() time.Time {
 	if rec, err := readRecord(s.recordPath()); err == nil {
 		s.startedAt = time.UnixMilli(rec.StartedMs)
 		s.task.Outputs = cmp.Or(s.task.Outputs, rec.Outputs)
+		if s.rank == nil {
+			s.excluded = rec.Excluded
+		} else {
+			s.beside.Store(s.newBesideSaver())
+			s.beside.Load().Resume()
+		}
 	}
 	s.writeRecord(s.startedAt) // that of an older program lacks the outputs
 	s.start()
 	return s.startedAt
 }
 
-func (s *Saver) restoreWithRetries(ctx context.Context) error {
+func (s *Saver) retryBeforeStart(ctx context.Context, step func(context.Context) error) error {
 	for {
 		err := s.manager.rescueSources(ctx, &s.task)
 		if err == nil {
-			err = s.restoreOnce(ctx)
+			err = step(ctx)
 		}
 		switch {
 		case err == nil:
@@ -207,20 +279,37 @@ func (s *Saver) restoreWithRetries(ctx context.Context) error {
 	}
 }
 
-func (s *Saver) restoreOnce(ctx context.Context) error {
+func (s *Saver) openBeforeStart(ctx context.Context) error {
 	slow := time.AfterFunc(slowStore, func() {
 		s.status.Store(&Status{Trouble: volleyv1.StoreTrouble_STORE_TROUBLE_AWAY})
 	})
-	err := s.openHistory(ctx)
-	slow.Stop()
+	defer slow.Stop()
+	return s.openHistory(ctx)
+}
+
+func (s *Saver) restoreOnce(ctx context.Context) error {
+	err := s.openBeforeStart(ctx)
 	if err != nil {
 		return err
 	}
 	var c *checkpointv1.Commit
-	if s.rank != nil {
-		c, err = s.rank.restore(ctx)
-	} else {
+	switch {
+	case s.rank == nil:
 		c, err = s.history.Restore(ctx, s.dir)
+	case s.task.Index == 0 && !s.rank.ownOnly && s.history.Last().GetRanks() == 0:
+		return s.restoreBeside(ctx)
+	default:
+		c, err = s.rank.restore(ctx)
+	}
+	if errors.Is(err, objstore.ErrNotFound) && s.task.MultiNode != nil { // rank 0 may have saved again meanwhile
+		tried := s.history.Last().GetNumber()
+		s.history = nil
+		if err := s.openHistory(ctx); err != nil {
+			return err
+		}
+		if s.history.Last().GetNumber() > tried {
+			return s.restoreOnce(ctx)
+		}
 	}
 	s.beganEmpty = c == nil
 	if c != nil {
@@ -231,7 +320,62 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 	return err
 }
 
-// BeganEmpty reports whether Restore has found no checkpoint. After Resume that is not known, and it is false.
+// restoreBeside is restoreOnce for rank 0 of ranks that have never committed.
+func (s *Saver) restoreBeside(ctx context.Context) error {
+	beside := s.newBesideSaver()
+	if err := beside.restoreOnce(ctx); err != nil {
+		return err
+	}
+	if err := os.Mkdir(s.dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	s.beganEmpty = beside.beganEmpty
+	beside.writeRecord(time.Now())
+	beside.start()
+	s.beside.Store(beside)
+	return nil
+}
+
+// ResolveResumeArgs returns, after Restore, the words to add to the command; nil: there is nothing to resume. It
+// removes restored saves that were cut short.
+func (s *Saver) ResolveResumeArgs(words []string, condition string) (resolved []string, _ error) {
+	s.resumeArgs = resumeargs.Args{Words: words, If: condition}
+	if s.beganEmpty {
+		return nil, nil
+	}
+	err := s.withWrittenFiles(func(files *resumeargs.Files) {
+		var damaged []string
+		resolved, damaged = files.Resolve(s.resumeArgs)
+		for _, name := range damaged {
+			err := files.Root.RemoveAll(filepath.Clean(name))
+			s.log.Info("left out a save that was cut short", "path", name, "error", err)
+		}
+	})
+	s.beganEmpty = resolved == nil
+	return resolved, err
+}
+
+// withWrittenFiles calls use with what the task has written or got from its checkpoint.
+func (s *Saver) withWrittenFiles(use func(*resumeargs.Files)) error {
+	work, err := os.OpenRoot(s.task.WorkDir)
+	if err != nil {
+		return err
+	}
+	defer work.Close() //nolint:errcheck // nothing was written through it
+	root, err := work.OpenRoot(cmp.Or(s.task.StartSubdir, "."))
+	if err != nil {
+		return err
+	}
+	defer root.Close() //nolint:errcheck // as above
+	paths, err := s.project.ListOthers(root)
+	if err == nil {
+		use(&resumeargs.Files{Root: root, StartDir: s.startDir(), Dir: filepath.Clean(cmp.Or(s.task.Spec.GetCheckpoint().GetDir(), DefaultDir)), Paths: paths})
+	}
+	return err
+}
+
+// BeganEmpty reports whether Restore has found no checkpoint, or ResolveResumeArgs nothing to resume. After Resume
+// that is not known, and it is false.
 func (s *Saver) BeganEmpty() bool { return s.beganEmpty }
 
 // checkStoreLag returns an error if the store has lacked the newest checkpoint for longer than
@@ -257,15 +401,13 @@ func (s *Saver) openHistory(ctx context.Context) error {
 		return nil
 	}
 	m, t, spec := s.manager, &s.task, s.task.Spec.GetCheckpoint()
-	job, index, lastQuietFile := t.JobID, t.Index, m.taskPath(lastQuietDir, t.Lease, t.Index)
-	if t.MultiNode != nil {
-		if m.cfg.Store == nil && !t.MultiNode.AllHere {
-			return ErrNoSharedStore
-		}
-		index, lastQuietFile = 0, "" // the ranks share one history
+	if t.MultiNode != nil && m.cfg.Store == nil && !t.MultiNode.AllHere {
+		return ErrNoSharedStore
 	}
-	if point := t.Spec.GetSweepPoint(); point != nil {
-		job, index = strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
+	job, index := t.HistoryOwner()
+	lastQuietFile := ""
+	if s.rank == nil {
+		lastQuietFile = m.taskPath(lastQuietDir, t.Lease, t.Index)
 	}
 	repo, err := m.Repo()
 	if err != nil {
@@ -275,9 +417,14 @@ func (s *Saver) openHistory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var isCompleteFile func(*os.Root, string) bool
+	if len(spec.GetResumeArgs()) > 0 {
+		isCompleteFile = resumeargs.IsComplete
+	}
 	history, err := repo.Open(ctx, HistoryName(cluster, job, index), checkpoint.Attempt{
 		Lease: s.fence, KnownNumber: t.KnownCheckpoint, Node: m.cfg.Node, WorkDir: t.WorkDir, Chowned: m.cfg.OtherUser,
-		From: sourcesOf(spec, cluster, index), LastQuietFile: lastQuietFile, Outputs: t.Outputs.forHistory(t.WorkDir, cmp.Or(s.RanksDir(), s.dir)),
+		Excluded: s.excluded, DirName: t.DirName, IsCompleteFile: isCompleteFile,
+		From: sourcesOf(t.Spec, cluster, index), LastQuietFile: lastQuietFile, Outputs: t.Outputs.forHistory(t.WorkDir, cmp.Or(s.RanksDir(), s.dir)),
 		Keep: checkpoint.Keep{
 			Last: int(spec.GetKeepLast()), Best: int(spec.GetKeepBest()), Every: spec.GetKeepEvery(),
 			Metric: t.Spec.GetMetric().GetName(), Max: t.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX,
@@ -304,6 +451,10 @@ func (s *Saver) start() {
 
 func (s *Saver) run(ctx context.Context) {
 	defer close(s.done)
+	if s.onlyRestores {
+		s.updateStatus()
+		return
+	}
 	tick := time.NewTicker(max(min(s.every/4, 15*time.Second), 250*time.Millisecond))
 	defer tick.Stop()
 	for {
@@ -341,10 +492,14 @@ func (s *Saver) run(ctx context.Context) {
 // RequestCommit makes a checkpoint now, for a task that asks for one and waits. It fails at once
 // while the store does not answer: the task would lose a quarter of a minute each time.
 func (s *Saver) RequestCommit(note *checkpointv1.Note) (*checkpointv1.Commit, error) {
+	if s.onlyRestores {
+		return nil, errors.New("rank 0 saves for all ranks of this job, so only rank 0 commits")
+	}
 	if s.rank != nil {
 		if err := s.rank.beginStep(note); err != nil {
 			return nil, err
 		}
+		s.dropBesideSaver()
 	}
 	if err := s.storeError.Load(); err != nil {
 		return nil, fmt.Errorf("the store is unreachable, and the worker keeps retrying: %w", *err)
@@ -624,7 +779,11 @@ func (s *Saver) logFailureOnce(step string, err error) {
 // BeforeStop lets the task save and then calls stop: it fires the trigger for a last checkpoint, or
 // waits for the end of a save that is under way. It does not block.
 func (s *Saver) BeforeStop(stop func()) {
-	if s.rank != nil && s.trigger == nil {
+	if beside := s.beside.Load(); beside != nil && s.writesOnlyBeside() {
+		beside.BeforeStop(stop)
+		return
+	}
+	if s.rank != nil && s.trigger == nil || s.onlyRestores {
 		stop()
 		return
 	}
@@ -743,7 +902,10 @@ func (s *Saver) handlePauseRequest(ctx context.Context, req pauseRequest) {
 // Stop ends the goroutine of the Saver. It is called as soon as the task has ended, since that time
 // decides which saves were complete.
 func (s *Saver) Stop() {
-	s.stoppedAt = time.Now()
+	s.stopOnce.Do(func() { s.stoppedAt = time.Now() })
+	if beside := s.beside.Load(); beside != nil {
+		beside.Stop()
+	}
 	s.cancelRun()
 	<-s.done
 }
@@ -752,6 +914,61 @@ func (s *Saver) Stop() {
 // stored within FinalCommitTimeout the directory stays, and Finish returns a warning for the user.
 func (s *Saver) Finish(end End) (warning string) {
 	defer s.manager.removeRunning(s)
+	if s.onlyRestores {
+		return s.finishWithoutSaving(end)
+	}
+	advice := ""
+	if end.Completed && s.beganEmpty && s.project != nil && (s.task.MultiNode == nil || s.task.Index == 0) {
+		advice = s.whyNoResume()
+	}
+	if s.rank != nil && !end.MayStillRun && !s.writesOnlyBeside() {
+		s.dropBesideSaver()
+	}
+	if beside := s.beside.Swap(nil); beside != nil {
+		warning = beside.Finish(end)
+		s.handedOver = beside.handedOver
+		return cmp.Or(warning, advice)
+	}
+	return cmp.Or(s.saveLast(end), advice)
+}
+
+// whyNoResume explains why a task that has succeeded could not have been resumed; empty: no reason is seen.
+func (s *Saver) whyNoResume() (advice string) {
+	savesOutputs := s.task.Outputs != nil && (s.rank != nil || hasEntries(s.dir)) // the model may be one of them
+	if len(s.resumeArgs.Words) > 0 || !s.history.HasExplicitCommit() && !savesOutputs {
+		_ = s.withWrittenFiles(func(files *resumeargs.Files) { advice = files.WhyNoResume(s.resumeArgs) }) // it is only advice
+	}
+	if advice == "" && !savesOutputs && s.rank != nil && !s.rank.ownOnly && s.rank.hasNeverCommitted() && !hasEntries(s.dir) && !s.writesOnlyBeside() {
+		return "no checkpoint of rank 0: it has written nothing to checkpoint.dir"
+	}
+	return advice
+}
+
+// finishWithoutSaving is Finish for a rank for which rank 0 saves.
+func (s *Saver) finishWithoutSaving(end End) (warning string) {
+	if end.MayStillRun {
+		return ""
+	}
+	warning = s.warnOfUnsavedWeights(end)
+	s.removeDir()
+	return warning
+}
+
+// warnOfUnsavedWeights is for a rank other than 0 that has written its own part of a model, as with sharded training.
+func (s *Saver) warnOfUnsavedWeights(end End) (warning string) {
+	if !end.Completed || s.project == nil || s.task.Index == 0 {
+		return ""
+	}
+	_ = s.withWrittenFiles(func(files *resumeargs.Files) { // it is only advice
+		if files.HasWeightsSince(s.startedAt) {
+			warning = "checkpoints have only the files of rank 0: if each rank saves a part, use `volley checkpoint commit`"
+		}
+	})
+	return warning
+}
+
+// saveLast is Finish for one directory.
+func (s *Saver) saveLast(end End) (warning string) {
 	if end.OutputsStored {
 		s.sendStoredOutputs()
 	}
@@ -783,7 +1000,7 @@ func (s *Saver) Finish(end End) (warning string) {
 		saved := err == nil || errors.Is(err, fs.ErrNotExist)
 		if saved || errors.Is(err, checkpoint.ErrFenced) {
 			s.removeRecord()
-			if saved {
+			if saved && (!s.isWholeDir() || !end.Completed) { // else the files are what the task leaves
 				s.removeDir()
 			}
 			return warning
@@ -912,6 +1129,9 @@ func (s *Saver) commitFailed(ctx context.Context) (warning string, err error) {
 // finishRank stores the share of a rank that has completed: if all do, that is their last checkpoint.
 // Ranks that are stopped or fail end at different steps, so their files do not belong together.
 func (s *Saver) finishRank(end End) (warning string) {
+	if !hasEntries(s.dir) {
+		warning = s.warnOfUnsavedWeights(end)
+	}
 	if end.Completed {
 		ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 		defer cancel()
@@ -935,16 +1155,16 @@ func (s *Saver) finishRank(end End) (warning string) {
 	return warning
 }
 
-// hasEntries reports whether dir is a directory with something in it.
-func hasEntries(dir string) bool {
+// hasEntries reports whether dir is a directory with something in it, apart from some names.
+func hasEntries(dir string, except ...string) bool {
 	// The task may have put a link or a named pipe in its place.
 	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	names, _ := f.Readdirnames(1)
-	return len(names) > 0
+	names, _ := f.Readdirnames(1 + len(except))
+	return slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(except, name) })
 }
 
 func (s *Saver) commitFinalShare(ctx context.Context) error {
@@ -959,8 +1179,14 @@ func (s *Saver) commitFinalShare(ctx context.Context) error {
 }
 
 // removeDir removes the checkpoint directory, without following a link that the task has put in its
-// place.
+// place. A whole working directory keeps its project, and small files such as results.json.
 func (s *Saver) removeDir() {
+	if s.isWholeDir() {
+		if s.history != nil {
+			s.history.RemoveLargeSavedFiles(s.dir)
+		}
+		return
+	}
 	root, err := os.OpenRoot(s.task.WorkDir)
 	if err != nil {
 		return
@@ -989,23 +1215,27 @@ func (s *Saver) recordPath() string {
 }
 
 // writeRecord is called before the restore, with a zero time, and again before the task starts.
-// Ranks have no record: their directories belong together only when they ask for a checkpoint.
+// The folders of ranks have no record: they belong together only when they ask for a checkpoint.
 func (s *Saver) writeRecord(startedAt time.Time) {
-	if s.rank != nil {
+	if s.rank != nil || s.onlyRestores {
 		return
 	}
 	t := &s.task
 	spec := &volleyv1.JobSpec{Checkpoint: proto.CloneOf(t.Spec.GetCheckpoint()), Metric: t.Spec.GetMetric()}
 	spec.Checkpoint.Sources = nil // only a restore needs them
+	if point := t.Spec.GetSweepPoint(); point != nil {
+		spec.SweepPoint = &volleyv1.SweepPoint{Job: point.GetJob(), Index: point.GetIndex()}
+	}
 	if t.StartSubdir != "" {
 		spec.Checkpoint.Dir = filepath.Join(t.StartSubdir, cmp.Or(spec.Checkpoint.GetDir(), DefaultDir))
 	}
 	rec := unsavedRecord{Cluster: t.ClusterID, JobID: t.JobID, Index: t.Index, Attempt: t.Attempt, Lease: t.Lease, Outputs: t.Outputs}
+	rec.Excluded, rec.MultiNode = s.excluded, t.MultiNode
 	if !startedAt.IsZero() {
 		rec.StartedMs = startedAt.UnixMilli()
 	}
 	var err error
-	if rec.WorkDir, err = filepath.Rel(s.manager.cfg.WorkRoot, t.WorkDir); err == nil {
+	if rec.WorkDir, err = filepath.Rel(s.manager.cfg.WorkRoot, cmp.Or(t.HomeDir, t.WorkDir)); err == nil {
 		rec.Spec, err = proto.Marshal(spec)
 	}
 	if err == nil {

@@ -5,6 +5,7 @@ package saver
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -32,6 +33,12 @@ type Task struct {
 	Spec *volleyv1.JobSpec
 	// WorkDir is the working directory, below Config.WorkRoot.
 	WorkDir string
+	// HomeDir is where WorkDir will be after the task or its worker has ended; empty: it stays.
+	HomeDir string
+	// DirName is for the next attempt, see Saver.AwaitDirName; empty: it stays as it is.
+	DirName string
+	// AttemptFiles are names in the directory where the task starts that no later attempt may find.
+	AttemptFiles []string
 	// StartSubdir is where the task starts, relative to WorkDir; empty: there.
 	StartSubdir string
 	// Outputs is nil for a task without any.
@@ -47,6 +54,17 @@ type Task struct {
 	Signal func(name string) error
 	// RunHook runs checkpoint.hook beside the task, and returns nil if it ends with 0.
 	RunHook func(ctx context.Context, command string) error
+}
+
+// HistoryOwner returns the task under whose name the checkpoints are stored. Ranks share one.
+func (t *Task) HistoryOwner() (job string, index uint64) {
+	if point := t.Spec.GetSweepPoint(); point != nil {
+		return strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
+	}
+	if t.MultiNode != nil {
+		return t.JobID, 0
+	}
+	return t.JobID, t.Index
 }
 
 // MultiNode describes the attempt of a multi-node job.
@@ -83,8 +101,9 @@ func HistoryName(cluster, job string, index uint64) string {
 }
 
 // sourcesOf lists the checkpoints of other jobs with which the task with this index may begin.
-func sourcesOf(spec *volleyv1.Checkpoint, cluster string, index uint64) (list []checkpoint.Source) {
-	for _, s := range spec.GetSources() {
+func sourcesOf(spec *volleyv1.JobSpec, cluster string, index uint64) (list []checkpoint.Source) {
+	areRanks := spec.GetMultiNode() != nil && spec.GetSweepPoint() == nil
+	for _, s := range spec.GetCheckpoint().GetSources() {
 		if index < s.GetFirst() || index-s.GetFirst() >= s.GetCount() {
 			continue
 		}
@@ -94,7 +113,8 @@ func sourcesOf(spec *volleyv1.Checkpoint, cluster string, index uint64) (list []
 		}
 		list = append(list, checkpoint.Source{
 			History: HistoryName(cluster, s.GetJobId(), from), Number: s.GetNumber(), Required: s.GetRequired(),
-			IsFork: s.GetRequired(), // only checkpoint.from requires its source
+			IsFork:   s.GetRequired(), // only checkpoint.from requires its source
+			IsShared: s.GetShared() && s.GetCount() > 1 && !areRanks,
 		})
 	}
 	return list

@@ -11,4 +11,10 @@
 // renaming it, as long as the tasks leave it unchanged. From one job with a single task to the
 // next, it renames the job's directory instead. That needs renameat2; elsewhere each task gets a new
 // directory.
+//
+// # Stable paths
+//
+// Programs store the resolved path of their folder in their checkpoints. So while a task with checkpoints runs, its
+// directory is at ROOT/0/JOB/INDEX.RANK, named after the task that began the training, and its home, the path above, is
+// a link. Afterwards the two change places. A bind mount would need privileges, and programs see through a link.
 package workdir

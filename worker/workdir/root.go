@@ -42,7 +42,7 @@ func StripAbandoned(root string, inUse func(dir string) bool) {
 			if strings.Contains(filepath.Base(filepath.Dir(dir)), ".") {
 				continue // it is inside a working directory
 			}
-			if !inUse(dir) {
+			if !inUse(dir) && !strings.HasPrefix(dir, filepath.Join(root, stableJob)+"/") {
 				stage.StripAbandoned(dir)
 			}
 		}

@@ -218,6 +218,26 @@ func (s *Slot) PutProject(dir string, project *stage.Project) error {
 	return nil
 }
 
+// MoveToStablePath moves a result of Make. It returns fs.ErrExist if another task is there. MoveHome must precede Recycle
+// and Release.
+func (s *Slot) MoveToStablePath(home, stable string) error {
+	s.jobDir.forget()
+	err := moveToStablePath(home, stable)
+	if err == nil && s.spare.at == home {
+		s.spare.at = stable
+	}
+	return err
+}
+
+// MoveHome undoes MoveToStablePath.
+func (s *Slot) MoveHome(stable, home string) error {
+	err := moveHome(stable, home)
+	if err == nil && s.spare.at == stable {
+		s.spare.at = home
+	}
+	return err
+}
+
 // Changes returns the relative paths that the task has created or changed among its job's files. ok is
 // false if they are not known.
 func (s *Slot) Changes(dir string) (paths []string, ok bool) {

@@ -256,7 +256,7 @@ func (f *Follower) reportRestart(ctx context.Context, job *volleyv1.Job) {
 	}
 	if neverCommitted && !f.warnedOfCommits {
 		f.warnedOfCommits = true
-		f.View.Note(f.Style.Yellow("warning:") + " " + why.NeverCommitted + "\n")
+		f.View.Note(f.Style.Yellow("warning:") + " " + why.NeverCommitted + "\n  if only rank 0 saves, write `checkpoint: {ranks: rank0}`\n")
 	}
 }
 
@@ -333,7 +333,7 @@ func withoutTaskDirs(output []byte, workRoot, job string) []byte {
 	if workRoot == "" {
 		return output
 	}
-	dirs, err := regexp.Compile(regexp.QuoteMeta(workRoot+"/"+job) + `/(\d+/)?\d+(\.\d+)+/`)
+	dirs, err := regexp.Compile(regexp.QuoteMeta(workRoot) + "/(0|" + regexp.QuoteMeta(job) + `)/(\d+/)?\d+(\.\d+)+/`)
 	if err != nil {
 		return output // the path is not UTF-8
 	}

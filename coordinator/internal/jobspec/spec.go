@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/job/tpe"
@@ -470,8 +471,22 @@ func checkCheckpoint(spec *volleyv1.JobSpec) error {
 	if c == nil {
 		return nil
 	}
+	if isWhole := c.GetDir() != "" && filepath.Clean(c.GetDir()) == "."; isWhole != c.GetWholeDir() {
+		c.WholeDir = isWhole
+	}
+	if err := resumeargs.Check(spec); err != nil {
+		return request.Invalid("checkpoint.resume_args: %v", err)
+	}
 	switch dir := c.GetDir(); {
-	case spec.GetMultiNode() != nil && c.GetEveryMs() != 0:
+	case c.GetRank0Saves() && (spec.GetMultiNode() == nil || c.GetOwnRanks()):
+		return request.Invalid("checkpoint.rank0_saves is for multi-node jobs without own_ranks")
+	case spec.GetMultiNode() != nil && !c.GetRank0Saves() && (c.GetWholeDir() || len(c.GetResumeArgs()) > 0):
+		return request.Invalid(`in a multi-node job, checkpoint.resume_args and the directory "." need rank0_saves`)
+	case strings.Contains(strings.Join(c.GetResumeArgs(), "")+c.GetResumeIf(), "\x00"):
+		return request.Invalid("checkpoint.resume_args or resume_if has a NUL byte, which cannot be passed to a program")
+	case c.GetMatchIndex() && len(c.GetMatchParams()) > 0:
+		return request.Invalid("checkpoint.match_index and checkpoint.match_params exclude each other")
+	case spec.GetMultiNode() != nil && c.GetEveryMs() != 0 && !c.GetRank0Saves():
 		return request.Invalid("checkpoint.every_ms and multi_node exclude each other: the ranks decide when to save")
 	case spec.GetMultiNode() != nil && c.GetSignal()+c.GetHook() != "":
 		return request.Invalid("checkpoint.signal and checkpoint.hook exclude multi_node: the ranks decide when to save")
@@ -479,7 +494,7 @@ func checkCheckpoint(spec *volleyv1.JobSpec) error {
 		return request.Invalid("checkpoint.own_ranks is for multi-node jobs with a fixed number of nodes")
 	case spec.GetWorkdir() != "":
 		return request.Invalid("checkpoint needs a separate working directory for each task, but workdir %q is shared", request.Clip(spec.GetWorkdir()))
-	case dir != "" && (!filepath.IsLocal(dir) || filepath.Clean(dir) == "." || strings.Contains(dir, "\x00")):
+	case dir != "" && (!filepath.IsLocal(dir) || strings.Contains(dir, "\x00")):
 		return request.Invalid("checkpoint.dir %q must be below the working directory", request.Clip(dir))
 	case c.GetEveryMs() != 0 && c.GetEveryMs() < 1000:
 		return request.Invalid("checkpoint.every_ms %d must be at least 1000", c.GetEveryMs())

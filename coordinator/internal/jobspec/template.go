@@ -80,6 +80,13 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points.Points) error {
 	if sharding.HasFormats(spec) && !spec.GetHasFormats() {
 		return request.Invalid("has_formats must be set, since a placeholder has a format")
 	}
+	if c := spec.GetCheckpoint(); c != nil {
+		for _, word := range append([]string{c.GetResumeIf()}, c.GetResumeArgs()...) {
+			if err := known.check("checkpoint.resume_args", word, sharding.ParseTemplate, false); err != nil {
+				return err
+			}
+		}
+	}
 	if err := known.checkOutputs(spec); err != nil {
 		return err
 	}

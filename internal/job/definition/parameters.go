@@ -165,6 +165,12 @@ func Texts(spec *volleyv1.JobSpec) (texts []Text) {
 	for i, g := range spec.GetMultiNode().GetGroups() {
 		addProgram(sharding.GroupField(i), g.GetCommand(), &g.Run, g.GetEnv())
 	}
+	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 {
+		texts = append(texts, Text{"checkpoint.resumeIf", &c.ResumeIf, Template})
+		for i := range c.GetResumeArgs() {
+			texts = append(texts, Text{"checkpoint.resumeArgs[" + strconv.Itoa(i) + "]", &c.ResumeArgs[i], Template})
+		}
+	}
 	if o := spec.GetOutputs(); o != nil {
 		texts = append(texts, Text{"outputs.to", &o.To, Template})
 		for i := range o.GetFiles() {

@@ -17,16 +17,40 @@ type checkpoint = *volleyv1.Checkpoint
 
 var checkpointFields = []field[checkpoint]{
 	{
-		key: "dir", typ: "directory", def: "checkpoint", doc: "The directory to save, below the task's working directory. Its path is in VOLLEY_CHECKPOINT_DIR.", example: "dir: out/state",
+		key: "dir", typ: "directory", def: "checkpoint", doc: "The directory to save, below the task's working directory. `.` saves all that the task creates or changes there. Its path is in VOLLEY_CHECKPOINT_DIR.", example: "dir: out/state",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
-			if c.Dir, ok = d.text(n, path); ok && (!filepath.IsLocal(c.Dir) || filepath.Clean(c.Dir) == ".") {
+			if c.Dir, ok = d.text(n, path); ok && !filepath.IsLocal(c.Dir) {
 				d.errorf(n, path, "write a name such as `state`", "%s must be a directory below the task's working directory, not %s", path, n.describe())
+			}
+			c.WholeDir = c.Dir != "" && filepath.Clean(c.Dir) == "."
+		},
+	},
+	{
+		key: "resumeArgs", typ: "list of words", doc: "Words to add to the command when there is something to resume. A path among them must exist, and one with `*` becomes its newest complete match. A `run` script with several programs gets them as `\"$@\"`.", example: "resumeArgs: [--resume, checkpoint/last.pt]",
+		read: func(d *decoder, n *node, path string, c checkpoint) {
+			if n.kind == kindString {
+				d.errorf(n, path, "write them as in [--resume, out/last.pt]", "%s must be a list of words, not text", path)
+				return
+			}
+			items, _ := d.list(n, path, "words")
+			for i, item := range items {
+				word, _ := d.text(item, indexPath(path, i))
+				c.ResumeArgs = append(c.ResumeArgs, word)
 			}
 		},
 	},
 	{
-		key: "every", typ: "duration", def: "60s", doc: "Time between checkpoints, at least 1s. Not for multi-node jobs: their ranks commit checkpoints themselves.", example: "every: 5m",
+		key: "resumeIf", typ: "path", def: "the paths in `resumeArgs`, or any file but logs and settings", doc: "What must exist for `resumeArgs` to be added. It may have `*` and `**`.", example: "resumeIf: checkpoint/done.csv",
+		read: func(d *decoder, n *node, path string, c checkpoint) {
+			var ok bool
+			if c.ResumeIf, ok = d.text(n, path); ok && !filepath.IsLocal(c.ResumeIf) {
+				d.errorf(n, path, "write a name such as `out/last.pt`", "%s must be a path below the task's working directory, not %s", path, n.describe())
+			}
+		},
+	},
+	{
+		key: "every", typ: "duration", def: "60s", doc: "Time between checkpoints, at least 1s. In a multi-node job it needs `ranks: rank0`.", example: "every: 5m",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.EveryMs, ok = d.duration(n, path); ok && c.EveryMs < 1000 {
@@ -39,13 +63,17 @@ var checkpointFields = []field[checkpoint]{
 		read: readKeep,
 	},
 	{
-		key: "from", typ: "job", doc: "Checkpoint of another job to begin with: `17:3` is task 3 of job 17, `17:3@4` its checkpoint number 4. With `17`, an array of the same size, each task begins with the checkpoint of its index.", example: "from: base:0",
+		key: "from", typ: "job", doc: "Checkpoint of another job to begin with: `17:3` is task 3 of job 17, `17:3@4` its checkpoint number 4. With `17`, each point of a sweep begins with the checkpoint of the same point, and each task of an array with that of its index.", example: "from: base:0",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.From, ok = d.text(n, path); ok && c.From == "" {
 				d.errorf(n, path, "name a job, as in `17:3`", "%s is empty", path)
 			}
 		},
+	},
+	{
+		key: "match", typ: "index | list of parameters", def: "the swept parameters that both jobs have", doc: "How `from` pairs the points of two sweeps: by the values of these parameters, or by index whatever their values.", example: "match: [lr, seed]",
+		read: readCheckpointMatch,
 	},
 	{
 		key: "mode", typ: "dir | signal | hook", def: "what `signal` or `hook` say, or dir", doc: "What makes the task write: nothing (dir), a signal, or a command that runs beside it (hook).", example: "mode: signal",
@@ -80,9 +108,11 @@ var checkpointFields = []field[checkpoint]{
 		},
 	},
 	{
-		key: "ranks", typ: "all | own", def: "all", doc: "What each rank of a multi-node job finds at its start: the files of all ranks, or only its own. own suits many ranks with large files; it needs a fixed number of nodes.", example: "ranks: own",
+		key: "ranks", typ: "all | own | rank0", def: "all; rank0 with `resumeArgs` or `dir: .`", doc: "What each rank of a multi-node job finds at its start: the files of all ranks, or only its own. own suits many ranks with large files; it needs a fixed number of nodes. With rank0 only rank 0 saves, without a commit, and all ranks find its files.", example: "ranks: own",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
-			c.OwnRanks, _ = oneOf(d, n, path, true, []string{"all", "own"}, []bool{false, true})
+			names := []string{"all", "own", "rank0"}
+			name, _ := oneOf(d, n, path, true, names, names)
+			c.OwnRanks, c.Rank0Saves = name == "own", name == "rank0"
 		},
 	},
 }
@@ -111,6 +141,32 @@ const maxKept = 1000
 func readCheckpoint(d *decoder, n *node, path string, s jobSpec) {
 	s.Checkpoint = &volleyv1.Checkpoint{}
 	readFields(d, n, path, checkpointFields, s.Checkpoint)
+}
+
+func readCheckpointMatch(d *decoder, n *node, path string, c checkpoint) {
+	items := []*node{n}
+	if !n.isScalar() {
+		items, _ = d.list(n, path, "parameters")
+	} else if strings.EqualFold(n.text, "index") {
+		c.MatchIndex = true
+		return
+	}
+	for _, item := range items {
+		name, _ := d.text(item, path)
+		c.MatchParams = append(c.MatchParams, name)
+	}
+}
+
+// forResumeTemplates calls use with the node, the path and the text in the spec of each template of `checkpoint`.
+func forResumeTemplates(root *node, c checkpoint, use func(n *node, path string, inSpec *string)) {
+	for i, n := range listItems(root.get("checkpoint").get("resumeArgs")) {
+		if i < len(c.GetResumeArgs()) {
+			use(n, indexPath("checkpoint.resumeArgs", i), &c.ResumeArgs[i])
+		}
+	}
+	if n := root.get("checkpoint").get("resumeIf"); n != nil && c != nil {
+		use(n, "checkpoint.resumeIf", &c.ResumeIf)
+	}
 }
 
 func readKeep(d *decoder, n *node, path string, c checkpoint) {

@@ -95,7 +95,7 @@ func wordsOfMessage(line string) []string {
 var systemPathRE = lazyregexp.New(`^/(usr|s?bin|lib\w*|etc|opt|var/(lib|run)|dev|proc|sys|run)(/|$)`)
 
 // taskDirRE matches a path in the working directory of a task: …/work/JOB/INDEX.ATTEMPT.
-var taskDirRE = lazyregexp.New(`/work/\d+/\d+\.\d+/`)
+var taskDirRE = lazyregexp.New(`/work/(\d+/){1,2}\d+(\.\d+)+/`)
 
 // missingMountHint suggests a mount if a task in an image misses a path that this machine has, or cannot write there, or returns "".
 func missingMountHint(spec *volleyv1.JobSpec, output string) string {

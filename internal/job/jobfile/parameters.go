@@ -112,6 +112,7 @@ func bindParameters(f *File, o Options) error {
 		at := root.find(fieldPath.FindString(protoToKey.Replace(err.Error())))
 		return &Error{[]Diagnostic{at.node.diag(at.path, err.Error(), "")}}
 	}
+	forResumeTemplates(root, spec.GetCheckpoint(), func(n *node, _ string, inSpec *string) { n.text = *inSpec })
 	copyProgram(root, spec.GetCommand(), spec.GetRun(), spec.GetEnv())
 	for i, n := range listItems(root.get("multiNode").get("groups")) {
 		g := spec.GetMultiNode().GetGroups()[i]

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -104,6 +105,24 @@ func (c *specChecker) checkPatternAndStop() {
 	}
 }
 
+// checkResume checks the keys of `checkpoint` for programs that know nothing of Volley, and sets the `ranks` that they imply.
+func (c *specChecker) checkResume(n *node) {
+	spec := c.spec.GetCheckpoint()
+	if err := resumeargs.Check(c.spec); err != nil {
+		c.errorf(n.get("resumeArgs"), "checkpoint.resumeArgs", "", "checkpoint.resumeArgs: %v", err)
+	}
+	if e := n.entry("resumeIf"); e != nil && n.entry("resumeArgs") == nil {
+		c.errorf(e.key, "checkpoint.resumeIf", "add `resumeArgs: [--resume]`", "checkpoint.resumeIf has no effect without checkpoint.resumeArgs")
+	}
+	if c.spec.GetMultiNode() == nil || !spec.GetWholeDir() && len(spec.GetResumeArgs()) == 0 {
+		return
+	}
+	if r := n.get("ranks"); r != nil && !spec.GetRank0Saves() {
+		c.errorf(r, "checkpoint.ranks", "remove it", "with checkpoint.resumeArgs or `dir: .`, rank 0 saves for all ranks")
+	}
+	spec.Rank0Saves = true
+}
+
 // checkCheckpoint checks `checkpoint` against the other keys of the file.
 func (c *specChecker) checkCheckpoint() {
 	ckpt := c.root.entry("checkpoint")
@@ -113,6 +132,7 @@ func (c *specChecker) checkCheckpoint() {
 	if c.root.get("workdir") != nil {
 		c.errorf(ckpt.key, "checkpoint", "remove `workdir:`", "checkpoint cannot be used with workdir: each task needs its own working directory")
 	}
+	c.checkResume(ckpt.val)
 	if r := ckpt.val.get("ranks"); r != nil {
 		switch m := c.spec.GetMultiNode(); {
 		case m == nil:
@@ -193,8 +213,8 @@ func (c *specChecker) checkNoAutoGPU(what string) {
 // checkKeysOfRanks reports keys that do not apply to ranks.
 func (c *specChecker) checkKeysOfRanks() {
 	c.checkNoAutoGPU("a multi-node job")
-	if e := c.root.get("checkpoint").entry("every"); e != nil {
-		c.errorf(e.key, "checkpoint.every", "remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
+	if e := c.root.get("checkpoint").entry("every"); e != nil && !c.spec.GetCheckpoint().GetRank0Saves() {
+		c.errorf(e.key, "checkpoint.every", "add `ranks: rank0` if only rank 0 saves; else remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
 		if e := c.root.get("checkpoint").entry(key); e != nil {

@@ -40,6 +40,12 @@ func (c *templateChecker) checkAll(root *node) {
 	for i, g := range listItems(root.get("multiNode").get("groups")) {
 		c.checkMapping(g, indexPath("multiNode.groups", i))
 	}
+	forResumeTemplates(root, c.spec.GetCheckpoint(), func(n *node, path string, inSpec *string) {
+		c.checkTemplate(n, path, inVariable)
+		if text, ok := c.translated[n]; ok {
+			n.text, *inSpec = text, text
+		}
+	})
 	if len(c.translated) == 0 {
 		return
 	}
