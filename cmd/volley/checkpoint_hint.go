@@ -3,8 +3,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +14,8 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/saver"
 )
 
 const (
@@ -42,7 +46,11 @@ func earlierCheckpointHint(ctx context.Context, s *session, spec *volleyv1.JobSp
 			what, from := fmt.Sprintf("checkpoint %d of job %s", c.GetSaved().GetNumber(), j.GetId()), j.GetId()
 			if j.GetArray() {
 				what = "the checkpoints of job " + j.GetId()
-				if j.GetSize() != size {
+				switch {
+				case c.GetParams() != "" && spec.GetSpace().GetSweep() != nil: // paired by their values
+				case c.GetParams() != "" && j.GetSize() != size:
+					from += ":INDEX"
+				case j.GetSize() != size:
 					from += fmt.Sprint(":", c.GetIndex())
 				}
 			}
@@ -64,4 +72,48 @@ func ranksNeverCommitted(ctx context.Context, s *session, spec *volleyv1.JobSpec
 	return err == nil && slices.ContainsFunc(e.GetFailures(), func(g *volleyv1.FailureGroup) bool {
 		return strings.Contains(g.GetReason(), why.NeverCommitted)
 	})
+}
+
+// withUnsavedWarning adds to the remarks on a job that has ended that its `checkpoint` has saved nothing, unless one of
+// them says why.
+func withUnsavedWarning(ctx context.Context, s *session, spec *volleyv1.JobSpec, job *volleyv1.Job, remarks []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
+	isSaid := slices.ContainsFunc(remarks, func(g *volleyv1.FailureGroup) bool { return strings.Contains(g.GetReason(), "checkpoint") })
+	if spec.GetCheckpoint() == nil || spec.GetCheckpoint().GetFrom() != "" || job.GetHidden() || sharding.IsMultiNodeSweep(spec) || isSaid {
+		return remarks
+	}
+	hasWorked := false // a task that fails at once has had nothing to save
+	for task, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: job.GetId(), PageSize: maxHintTasks}), maxHintTasks, nil) {
+		if err != nil || task.GetSaved() != nil || task.GetReusedFrom() != "" {
+			return remarks
+		}
+		for _, a := range task.GetAttempts() {
+			if strings.Contains(a.GetReason(), "checkpoint") {
+				return remarks
+			}
+			hasWorked = hasWorked || a.ExitCode != nil && (a.GetExitCode() == 0 || a.GetAttempt() > 1 || a.GetDurationUs() > (10*time.Second).Microseconds())
+		}
+	}
+	if !hasWorked {
+		return remarks
+	}
+	// A task that was resumed at its very end has nothing new to save.
+	if details, err := s.Describe(ctx, true, job.GetId()); err == nil && len(details) > 0 {
+		if sources := details[0].GetSpec().GetCheckpoint().GetSources(); len(sources) > 0 && hasSavedTask(ctx, s, sources[0].GetJobId()) {
+			return remarks
+		}
+	}
+	reason := "no checkpoint was saved: the tasks have completed no file in their working directories"
+	if !spec.GetCheckpoint().GetWholeDir() {
+		reason = fmt.Sprintf("no checkpoint was saved from %s/: set checkpoint.dir to where the program saves, or to `.`", path.Clean(cmp.Or(spec.GetCheckpoint().GetDir(), saver.DefaultDir)))
+	}
+	return append([]*volleyv1.FailureGroup{{Reason: reason}}, remarks...)
+}
+
+func hasSavedTask(ctx context.Context, s *session, id string) bool {
+	for task := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id, PageSize: maxHintTasks}), maxHintTasks, nil) {
+		if task.GetSaved() != nil {
+			return true
+		}
+	}
+	return false
 }
