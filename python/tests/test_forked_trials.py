@@ -17,7 +17,8 @@ from volley._preload_list import list_preloads
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="elsewhere each trial is a new process")
 
 LIBRARY = """
-import os, random, tempfile
+import importlib.metadata, os, random, tempfile
+importlib.metadata.version("numpy")
 IMPORTED_BY, CALLS, FOLDER = os.getpid(), [], tempfile.TemporaryDirectory()
 SEEDED, UNSEEDED = random.Random(1), random.Random()
 """

@@ -23,6 +23,8 @@ _MAX_CHOSEN_SEED = 2**32
 _HARMLESS_THREAD = "(jemalloc_bg_thd"
 # A library that asks for the folder at import might write there in each trial. These want it for diagnostics.
 _HARMLESS_GETCWD = ("rich", "torch._dynamo.config", "transformers.utils.auto_docstring")
+# importlib.metadata keeps each archive of sys.path open, and reads no more from this one.
+_HARMLESS_FILES = (" /dev/null", " /dev/urandom", "/.volley-function/runtime.zip")
 _PF_EXITING = 4
 
 
@@ -51,6 +53,8 @@ class Preloaded:
         self.modules = {name: module for name, module in sys.modules.copy().items() if name not in earlier}
         self._random_state = random.getstate()
         self._numpy_generators = _find_unseeded_numpy_generators()
+        if _list_shared_resources() - self._resources:
+            gc.collect()  # garbage may hold them
         gc.freeze()  # or each collection in a trial would copy the pages of all these objects
         if had_gc:
             gc.enable()
@@ -147,7 +151,7 @@ def _list_shared_resources() -> set[str]:
     for number in os.listdir("/proc/self/fd"):
         with contextlib.suppress(FileNotFoundError):  # that of the listing
             found.add(f"{number} {os.readlink(f'/proc/self/fd/{number}')}")
-    return {resource for resource in found if not resource.endswith((" /dev/null", " /dev/urandom"))}
+    return {resource for resource in found if not resource.endswith(_HARMLESS_FILES)}
 
 
 def _has_other_threads() -> bool:
