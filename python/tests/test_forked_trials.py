@@ -71,6 +71,20 @@ def test_trials_share_only_their_imports(options):
     wait_until(lambda: not list_task_processes())
 
 
+def test_exit_finishes_what_a_trial_has_left(options):
+    def trial(action):
+        exec("import atexit, ctypes, os, threading, library; " + action, {})
+
+    actions = [
+        "atexit.register(print, 'late')",
+        "threading.Thread(target=lambda: threading.main_thread().join() or print('late')).start()",
+        "ctypes.CDLL(None).puts(b'late')",
+        "library.kept = type('Kept', (), {'__del__': lambda self: print('late')})()",
+    ]
+    job = volley.sweep(trial, {"action": actions}, **options).wait(check=True)
+    assert [job.logs(n) for n in range(4)] == ["late\n"] * 4
+
+
 def test_forked_trial_fails_alone(options):
     def trial(action):
         exec(action)

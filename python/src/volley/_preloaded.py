@@ -36,7 +36,7 @@ class Preloaded:
         self._made_folders: list[tuple[Any, int]] = []
         self._is_seeded: dict[Any, bool] = {}  # by random.Random, or the module for its own
         self._resources, self._files = _list_shared_resources(), set(os.listdir())
-        earlier, had_gc = set(sys.modules), gc.isenabled()
+        had_gc = gc.isenabled()
         gc.disable()  # imports leave little garbage, and looking for it takes a tenth of their time
         with (
             _watching(os, "mkdir", self._note_folder),
@@ -50,7 +50,6 @@ class Preloaded:
                     __import__(module, fromlist=names)
             except Exception:  # the trial meets it again, where it may be expected
                 self._is_tied_to_task = True
-        self.modules = {name: module for name, module in sys.modules.copy().items() if name not in earlier}
         self._random_state = random.getstate()
         self._numpy_generators = _find_unseeded_numpy_generators()
         if _list_shared_resources() - self._resources:
@@ -147,7 +146,12 @@ def _find_unseeded_numpy_generators() -> list[Any]:
 
 def _list_shared_resources() -> set[str]:
     """Return the open files and writable shared memory, which forked processes would have in common."""
-    found = set(re.findall(r"(?m)^\S+ rw.s .*", Path("/proc/self/maps").read_text(errors="replace")))
+    return list_open_files().union(re.findall(r"(?m)^\S+ rw.s .*", Path("/proc/self/maps").read_text(errors="replace")))
+
+
+def list_open_files() -> set[str]:
+    """Return "DESCRIPTOR PATH" for each."""
+    found = set()
     for number in os.listdir("/proc/self/fd"):
         with contextlib.suppress(FileNotFoundError):  # that of the listing
             found.add(f"{number} {os.readlink(f'/proc/self/fd/{number}')}")

@@ -10,25 +10,25 @@ from __future__ import annotations
 import atexit
 import contextlib
 import gc
-import io
 import os
 import signal
 import socket
 import stat
 import sys
+import threading
 import zipimport
 from pathlib import Path
-from types import ModuleType
+from types import FunctionType
 
-from ._preloaded import Preloaded, fork_quietly
+from ._preloaded import Preloaded, fork_quietly, list_open_files
 
 _PR_SET_PDEATHSIG = 1
 
 
-def preload_and_fork(preload_list: Path) -> None:
-    """Return once in this process, and once in that of each later trial."""
+def preload_and_fork(preload_list: Path) -> bool:
+    """Return whether trials are forked: once in this process, and once in that of each later trial."""
     if not stat.S_ISSOCK(os.fstat(0).st_mode):  # the worker takes no standby
-        return
+        return False
     worker = socket.socket(fileno=os.dup(0))
     _redirect_to_null(0)
     try:
@@ -39,14 +39,10 @@ def preload_and_fork(preload_list: Path) -> None:
         prctl = None
     if prctl is None or os.getpgrp() != os.getpid():  # later trials would miss the program that has started this one
         worker.close()
-        return
-    kept_modules: dict[str, ModuleType] = {}
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(kept_modules))
-    atexit.register(_shorten_exit, kept_modules)  # before the libraries do, so that it runs after them
+        return False
+    atexit.register(gc.unfreeze)  # so that an ordinary exit finalises all objects
     preloaded = Preloaded(preload_list.read_text("utf-8").splitlines())
     is_safe = preloaded.is_safe_to_fork()
-    if is_safe:
-        kept_modules |= {name: module for name, module in preloaded.modules.items() if name.split(".")[0] not in sys.stdlib_module_names}
     while is_safe:
         folder = os.getcwd()
         is_standby = _fork_standby(worker)
@@ -58,6 +54,7 @@ def preload_and_fork(preload_list: Path) -> None:
         sys.audit("volley.forked")
         preloaded.renew()
     worker.close()
+    return is_safe
 
 
 def _redirect_to_null(*descriptors: int) -> None:
@@ -129,11 +126,28 @@ def _move_import_paths(old: str, new: str) -> None:
         vars(sys.modules["multiprocessing.process"])["ORIGINAL_DIR"] = new
 
 
-def _shorten_exit(libraries: dict[str, ModuleType]) -> None:
-    """Hide the libraries from the interpreter, which would take longer to dismantle them than a short trial runs."""
-    for value in gc.get_objects():  # a library may be all that refers to a file of the trial
-        if type(value) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
-            with contextlib.suppress(OSError, ValueError):
-                value.flush()
-    for name in libraries:
-        sys.modules.pop(name, None)
+def exit_quickly() -> None:
+    """End a trial that has succeeded without dismantling the libraries, which may take longer than it has run.
+
+    Return if that would leave a file unflushed.
+    """
+    import ctypes
+
+    threading._shutdown()  # type: ignore[attr-defined]
+    atexit.unregister(gc.unfreeze)
+    atexit._run_exitfuncs()
+    gc.collect()
+    own = gc.get_objects()  # those of the imports are frozen
+    kinds = {id(kind): kind for kind in map(type, own)}
+    with_del = {key for key, kind in kinds.items() if any(isinstance(vars(base).get("__del__"), FunctionType) for base in kind.__mro__)}
+    while own:
+        value = own.pop()
+        if id(type(value)) in with_del:
+            ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(value))  # unlike a plain call, it is not repeated
+    if all(" socket:" in file or file.startswith(("1 ", "2 ")) for file in list_open_files()):
+        with contextlib.suppress(Exception):  # the interpreter reports it
+            for stream in filter(None, (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__)):
+                stream.flush()
+            ctypes.CDLL(None).fflush(None)
+            os._exit(0)
+    gc.unfreeze()

@@ -107,6 +107,8 @@ def _to_access(path: str) -> str:
 
 def _to_binding(name: str, value: object) -> str:
     """Return a statement that gives a variable its value, if that may matter for a path."""
+    if not name.isidentifier():  # pytest adds such globals
+        return ""
     if isinstance(value, ModuleType):
         return f"import {value.__name__} as {name}"
     if isinstance(value, PurePath):

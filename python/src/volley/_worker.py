@@ -51,11 +51,11 @@ def _exit_unless_loaded() -> Iterator[None]:
 
 
 def main(path: str) -> None:
-    preload_list = Path(path).with_name("preload")
+    preload_list, is_forked = Path(path).with_name("preload"), False
     if preload_list.exists():
-        from ._standby import preload_and_fork
+        from ._standby import exit_quickly, preload_and_fork
 
-        preload_and_fork(preload_list)
+        is_forked = preload_and_fork(preload_list)
     with _exit_unless_loaded():
         entry, function, classes, workdir = TaskUnpickler(Path(path).read_bytes()).load()
         os.chdir(workdir or ".")
@@ -65,6 +65,8 @@ def main(path: str) -> None:
         entry(function, classes)
     except Exception as error:
         sys.exit(format_trace(error))  # the interpreter's own would lack the source lines
+    if is_forked:
+        exit_quickly()
 
 
 def load_in_child(main_globals: dict[str, Any]) -> None:
