@@ -75,7 +75,7 @@ class Survey:
         for name, value in variables.items():
             self._statements[_to_binding(name, value)] = None
         source = "".join(read_source(function.__code__, function.__code__.co_filename)[0])
-        source = re.sub(r"\b__file__\b", lambda _: repr(variables.get("__file__")), "if 1:\n" * source[:1].isspace() + source)
+        source = re.sub(r"(?<!\.)\b__file__\b", lambda _: repr(variables.get("__file__")), "if 1:\n" * source[:1].isspace() + source)
         with contextlib.suppress(SyntaxError), warnings.catch_warnings():  # the lines of a lambda may be half a statement
             warnings.simplefilter("ignore")
             tree = ast.parse(source)
