@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -69,7 +70,7 @@ func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depen
 			out.LiveJobId, waiting = j.IDString(), j.Spec
 		}
 	})
-	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) &&
+	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) && hasSameExtraFiles(waiting, spec) &&
 		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && proto.Equal(deferredWork(waiting), deferredWork(spec))
 	return out, request.ToStatus(err)
 }
@@ -102,4 +103,15 @@ func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 		}
 	}
 	return work
+}
+
+// hasSameExtraFiles reports whether no file but a document has changed among those that a waiting job may yet read.
+func hasSameExtraFiles(waiting, now *volleyv1.JobSpec) bool {
+	digests := map[string][]byte{}
+	for _, in := range now.GetInputs() {
+		digests[in.GetPath()] = in.GetDigest()
+	}
+	return !slices.ContainsFunc(waiting.GetInputs(), func(in *volleyv1.Input) bool {
+		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && !reads.IsDocument(in.GetPath()) && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/starttime"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -85,7 +86,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else if point != nil {
 				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
-				out.Remarks = j.Remarks()
+				out.Remarks, out.Reads = j.Remarks(), reads.MergeAll(state.ReadsOf(j))
 				if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
 					refusing = limitNames(st)
 				}

@@ -483,6 +483,9 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 
 // PlanJob implements JobService.
 func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+	if req.GetReadsOnly() {
+		return planner.ListUsedInPlace(ctx, s.engine, req.GetSpec())
+	}
 	if err := notify.CheckAsks(ctx, s.engine, req.GetSpec()); err != nil {
 		return nil, err
 	}

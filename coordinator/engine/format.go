@@ -59,6 +59,12 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetWorkerReport(); state.HasHistories(r) && mayWrite(j, state.FormatHistories) != nil {
 		state.DropHistories(r)
 	}
+	if state.HasReads(e.GetWorkerReport()) && mayWrite(j, state.FormatReads) != nil {
+		state.DropReads(e.GetWorkerReport())
+	}
+	if tracksReads(specWithNamesOf(e)) && mayWrite(j, state.FormatReads) != nil {
+		dropReadTracking(e)
+	}
 	if u := e.GetLeaseUses(); len(u.GetCpuLoans()) > 0 && mayWrite(j, state.FormatWaits) != nil {
 		u.CpuLoans = nil // waiting tasks keep their CPUs
 	}
@@ -115,6 +121,25 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		e.Op = proto.CloneOf(e).GetOp()
 		for _, part := range state.SpecAndSteps(specWithNamesOf(e)) {
 			part.NamedJobs = nil // a schedule gets them after the upgrade
+		}
+	}
+}
+
+func tracksReads(spec *volleyv1.JobSpec) bool {
+	return spec.GetProvenance().GetTracking() != nil ||
+		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return tracksReads(step.GetSpec()) })
+}
+
+// dropReadTracking makes a job like that of an older client: it has no extra files, and all its inputs count.
+func dropReadTracking(e *journalv1.Entry) {
+	e.Op = proto.CloneOf(e).GetOp()
+	for _, part := range state.SpecAndSteps(specWithNamesOf(e)) {
+		if part.GetProvenance() != nil {
+			part.Provenance.Tracking = nil
+		}
+		part.Inputs = slices.DeleteFunc(part.Inputs, func(in *volleyv1.Input) bool { return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA })
+		for _, in := range part.Inputs {
+			in.Role = volleyv1.InputRole_INPUT_ROLE_UNSPECIFIED
 		}
 	}
 }

@@ -102,6 +102,9 @@ var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {
 		// Reports come many times a second, and are too large to walk by reflection.
+		if HasReads(r) {
+			return FormatReads
+		}
 		if hasPostponed(r) {
 			return FormatWaits
 		}

@@ -34,6 +34,9 @@ type jobProgress struct {
 	// changedTags replaces the tags of the spec; nil: they were never changed. The list is never written to.
 	changedTags *[]*volleyv1.Tag
 
+	// reads is what workers have seen its tasks use; nil: none has said. It is replaced, and never written to.
+	reads *volleyv1.Reads
+
 	// points is set for a sweep of multi-node jobs, and flow for a flow.
 	points *sweepPoints
 	flow   *flowRun
@@ -74,7 +77,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
-	return p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
+	return p.reads == nil && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.otherReasons == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0

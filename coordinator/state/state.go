@@ -196,6 +196,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatRecords {
 		DropRecords(e.GetWorkerReport())
 	}
+	if stamp < FormatReads {
+		DropReads(e.GetWorkerReport())
+	}
 	if stamp < FormatHistories {
 		DropHistories(e.GetWorkerReport())
 	}

@@ -26,6 +26,7 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
 	}
 	facts.Started, facts.Stopped = timesOf(j)
+	facts.Reads = state.ReadsOf(j)
 	recorded := j.Spec.GetProvenance().GetUpstream()
 	for _, d := range j.Depends() {
 		if d.GetJob() == 0 {
@@ -178,6 +179,9 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 		}
 		out.response.Reasons = append(out.response.Reasons, "accepted: "+cmp.Or(firstReasons(changes), fmt.Sprintf("the results of job %d", jobs[i].ID)))
 		verdicts = reuse.Compare(now.facts, facts)
+	}
+	if p.GetTracking() != nil {
+		p.Tracking.Inherited = reuse.InheritReads(now.facts, facts, verdicts)
 	}
 	for i, j := range jobs {
 		j.verdict, j.program = verdicts[i], now.program

@@ -28,6 +28,8 @@ type Verdict struct {
 	WroteOutputs bool
 	// Accepted says that the user has declared the job's differences to be of no account.
 	Accepted bool
+	// MayYetDiffer says that the job has not ended, and its other tasks may read a file that has changed.
+	MayYetDiffer bool
 	// Hints say for users which changes were in doubt.
 	Hints []string
 }
@@ -43,6 +45,7 @@ type StaleTasks struct {
 func Compare(now *Job, earlier []*Job) []Verdict {
 	c := comparer{now: now, earlier: earlier, outputs: setOf(now.Spec.GetProvenance().GetOutputs()), histories: map[string]*history{}}
 	c.names = slices.DeleteFunc(slices.Sorted(maps.Keys(now.recordedPaths())), c.isLeftOut)
+	c.files = newSentFiles(now.Spec)
 	command := commandIdentity(now.Spec, now.Spec)
 	acceptedAs := map[uint64]Verdict{} // by the job whose results count like those of a newer one
 	for _, id := range now.Spec.GetProvenance().GetAcceptedJobs() {
@@ -117,6 +120,7 @@ type comparer struct {
 	outputs map[string]bool
 	// names are the new job's paths that count, sorted.
 	names     []string
+	files     *sentFiles          // of the new job
 	histories map[string]*history // by path
 }
 
@@ -144,7 +148,11 @@ func (c *comparer) differsByNewRule(j *Job, v *Verdict) bool {
 func (c *comparer) comparePaths(j *Job) (v Verdict) {
 	is, was := c.now.recordedPaths(), j.recordedPaths()
 	made := setOf(j.Spec.GetProvenance().GetOutputs())
+	judge := newReadsJudge(c, j)
 	for _, path := range c.names {
+		if judge.isUnusedChange(path) {
+			continue
+		}
 		// What the job did not watch says nothing about the results that it has reused.
 		wasUnwatched := made[path] || was[path] == nil && j.Spec.GetProvenance() != nil && len(is[path].GetTasks()) == 0
 		v.OwnResultsOnly = v.OwnResultsOnly || wasUnwatched && j.Reuses && is[path].GetChangedAt() > c.earlier[len(c.earlier)-1].Created
@@ -159,7 +167,7 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 			what = "is a new input"
 			v.NewInputs = append(v.NewInputs, path)
 		}
-		reason := fmt.Sprintf("%s %s since job %d", path, what, j.ID)
+		reason := fmt.Sprintf("%s %s since job %d", path, what, j.ID) + judge.namePackages(path)
 		// The project's files of different points may include each other, but not one that was not there.
 		mayBeIncluded := was[path] != nil && c.now.hasInput(path) && !filepath.IsAbs(path)
 		if tasks, err := sharding.ParsePacked(is[path].GetTasks()); err == nil && !tasks.Empty() && !mayBeIncluded {
@@ -170,7 +178,7 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 	}
 	var gone []string
 	for path, w := range was {
-		if is[path] != nil || len(w.GetDigest()) == 0 || len(w.GetTasks()) > 0 || made[path] || c.isLeftOut(path) {
+		if is[path] != nil || len(w.GetDigest()) == 0 || len(w.GetTasks()) > 0 || made[path] || c.isLeftOut(path) || judge.isUnusedChange(path) {
 			continue
 		}
 		// A path that only reuse.watch has named is no longer wanted, and a client without provenance watches none.
@@ -180,6 +188,8 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 	}
 	slices.Sort(gone)
 	v.Changes = append(v.Changes, gone...)
+	judge.compareExtraFiles(&v)
+	judge.compareUsedInPlace(&v)
 	return v
 }
 

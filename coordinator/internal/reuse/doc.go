@@ -4,6 +4,9 @@
 // files, watched paths and the results of dependencies. It is pure. The caller compares commands and
 // matches points.
 //
+// What tasks were seen to read corrects the guesses of clients in both directions: see readsJudge. Where that record has
+// gaps, all that a client has found counts.
+//
 // Nobody traces what tasks write. Clients record the state of each path at the submit, the coordinator
 // knows when each job ran, and a change is explained by its time:
 //

@@ -33,6 +33,8 @@ type Job struct {
 	// Dependents are the jobs that depend on it, directly or not. What they write came after its results,
 	// and is no more its input than what it writes itself.
 	Dependents []*Job
+	// Reads are the records of what its results come from, for reads.MergeAll.
+	Reads []*volleyv1.Reads
 	// Steps is the same for all jobs of one comparison.
 	Steps OtherSteps
 
@@ -210,7 +212,7 @@ func (j *Job) recordedPaths() map[string]*volleyv1.WatchedPath {
 	}
 	j.paths, j.inputs = map[string]*volleyv1.WatchedPath{}, map[string]*volleyv1.Input{}
 	for _, in := range j.Spec.GetInputs() {
-		if !sharding.IsEmptyDir(in) {
+		if !sharding.IsEmptyDir(in) && !isExtra(in) {
 			name := sharding.InputName(in)
 			j.inputs[name] = in
 			j.paths[name] = &volleyv1.WatchedPath{Path: name, Digest: sharding.InputIdentity(in), AlwaysInput: true, Copied: in.GetExternal() == ""}

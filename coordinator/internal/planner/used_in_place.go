@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxUsedInPlace bounds the paths that a client is asked to look at. Those of the newest jobs come first.
+const maxUsedInPlace = 20_000
+
+// ListUsedInPlace answers PlanJobRequest.reads_only. Only the client can tell whether those paths have changed.
+func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
+	var records []*volleyv1.Reads
+	if err := eng.View(ctx, func(st *state.State) {
+		for _, id := range comparableJobs(st, request.RightsOf(ctx), spec.GetName()) {
+			if provenance.SameProject(st.Job(id).Spec, spec) {
+				records = append(records, state.ReadsOf(st.Job(id))...)
+			}
+		}
+	}); err != nil {
+		return nil, request.ToStatus(err)
+	}
+	names := map[string]bool{}
+	for _, record := range records {
+		for _, use := range record.GetPaths() {
+			if use.GetStamp() != 0 && use.GetUses()&reads.Written == 0 && len(names) < maxUsedInPlace {
+				names[use.GetPath()] = true
+			}
+		}
+	}
+	return &volleyv1.PlanJobResponse{KnowsReads: state.MaxFormat() >= state.FormatReads, UsedInPlace: slices.Sorted(maps.Keys(names))}, nil
+}

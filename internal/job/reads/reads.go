@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reads
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// The flags of PathUse.uses.
+const (
+	// Read: it was opened, or found by a look at its name.
+	Read uint32 = 1 << iota
+	// Missed: it was looked for in vain.
+	Missed
+	// Listed is for a folder, or for the pattern of [SiblingPattern].
+	Listed
+	// Searched: Python has listed the folder to find modules, which hides whether another program has too.
+	Searched
+	// Written: it is the job's own work.
+	Written
+	// Module: the name is that of a module or package that Python was asked for.
+	Module
+	// Crowded: any entry of the folder may have been used.
+	Crowded
+	// Doubtful: it was opened in a shared folder, perhaps by an editor or another job.
+	Doubtful
+)
+
+// The flags of Reads.gaps.
+const (
+	// OpensUnknown: any file of the project may have been opened.
+	OpensUnknown uint32 = 1 << iota
+	// LookupsUnknown: a program without the hook may have tested for a file, or used a package.
+	LookupsUnknown
+)
+
+// Special values of PathUse.stamp.
+const (
+	NoFile uint64 = 1 + iota
+	Varies
+)
+
+// PluginModule stands for all packages that offer entry points to others.
+const PluginModule = "entry_points.txt"
+
+// Limits of a record, which bound what a worker can add to the coordinator's state.
+const (
+	maxPaths     = 16_384
+	MaxPathBytes = 1024
+)
+
+// Unknown returns the record of tasks that nobody has observed.
+func Unknown() *volleyv1.Reads { return &volleyv1.Reads{Gaps: OpensUnknown | LookupsUnknown} }
+
+// StampOf returns the PathUse.stamp of a size in bytes and a modification time in Unix nanoseconds.
+func StampOf(size, modified int64) uint64 {
+	return (uint64(size)*0x9e3779b97f4a7c15 + uint64(modified)) | 1<<63
+}
+
+// FindUse returns what a result of Merge says of a name, or nil.
+func FindUse(r *volleyv1.Reads, name string) *volleyv1.PathUse {
+	i, ok := slices.BinarySearchFunc(r.GetPaths(), name, func(u *volleyv1.PathUse, name string) int { return strings.Compare(u.GetPath(), name) })
+	if !ok {
+		return nil
+	}
+	return r.GetPaths()[i]
+}
+
+// CombineUses returns the sum of two uses of one name: known itself, which may be nil, if more adds nothing.
+func CombineUses(known, more *volleyv1.PathUse) *volleyv1.PathUse {
+	uses, stamp := known.GetUses()|more.GetUses(), cmp.Or(known.GetStamp(), more.GetStamp())
+	if more.GetStamp() != 0 && more.GetStamp() != stamp {
+		stamp = Varies
+	}
+	if uses == known.GetUses() && stamp == known.GetStamp() {
+		return known
+	}
+	return &volleyv1.PathUse{Path: more.GetPath(), Uses: uses, Stamp: stamp}
+}
+
+// Merge returns the sum of two records, sorted by name. known is nil or an earlier result, and is returned if more adds
+// nothing. What does not fit becomes a gap.
+func Merge(known, more *volleyv1.Reads) *volleyv1.Reads {
+	gaps, count := known.GetGaps()|more.GetGaps(), len(known.GetPaths())
+	changed := map[string]*volleyv1.PathUse{}
+	for _, use := range more.GetPaths() {
+		was := cmp.Or(changed[use.GetPath()], FindUse(known, use.GetPath()))
+		if was == nil && (count >= maxPaths || len(use.GetPath()) > MaxPathBytes) {
+			gaps |= OpensUnknown | LookupsUnknown
+			continue
+		}
+		if was == nil {
+			count++
+		}
+		sum := CombineUses(was, use)
+		if sum != was {
+			changed[use.GetPath()] = sum
+		}
+	}
+	if known != nil && len(changed) == 0 && gaps == known.GetGaps() {
+		return known
+	}
+	paths := slices.DeleteFunc(slices.Clone(known.GetPaths()), func(u *volleyv1.PathUse) bool { return changed[u.GetPath()] != nil })
+	paths = slices.AppendSeq(paths, maps.Values(changed))
+	slices.SortFunc(paths, func(a, b *volleyv1.PathUse) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+	return &volleyv1.Reads{Paths: paths, Gaps: gaps}
+}
+
+// MergeAll is Merge for records of which the first is nil or a result of Merge. It returns nil if there are none.
+func MergeAll(records []*volleyv1.Reads) *volleyv1.Reads {
+	if len(records) == 0 {
+		return nil
+	}
+	all := cmp.Or(records[0], &volleyv1.Reads{})
+	for _, more := range records[1:] {
+		all = Merge(all, more)
+	}
+	return all
+}
