@@ -43,7 +43,7 @@ test-python-futures: .bin/host/volley ## Run CPython's tests of concurrent.futur
 	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/host/volley' .bin/python-futures/bin/python python/tests/cpython_futures.py
 
 # The folders whose Python is checked. Add each new one.
-CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/browser
+CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/browser worker/internal/taskreads
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python

@@ -760,15 +760,30 @@ func (sc *scheduler) takeSupervisorAcks() []supervisor.ExitAck {
 	return acks
 }
 
+// readsOf returns what the job of a running task has read, or nil.
+func (sc *scheduler) readsOf(lease, index uint64) *volleyv1.Reads {
+	collect := func() *volleyv1.Reads { return nil }
+	sc.mu.Lock()
+	for _, s := range sc.slots {
+		if s.lease != nil && s.task.Lease == lease && s.task.Index == index {
+			collect = s.task.ReadsSoFar()
+		}
+	}
+	sc.mu.Unlock()
+	return collect()
+}
+
 // reportCheckpoint adds a checkpoint to the next report of a lease.
 func (sc *scheduler) reportCheckpoint(lease uint64, c core.Checkpoint) {
 	c.Local = sc.cfg.Store == nil
+	reads := sc.readsOf(lease, c.Index)
 	if t := sc.trackerOf(lease, c.Index); t != nil {
 		c.History = t.AtCheckpoint()
 	}
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	sc.core.NoteCheckpoint(lease, c)
+	sc.core.NoteReads(lease, reads)
 }
 
 // takeAfterSpooled returns the functions to call when all that has happened so far is in the spool.

@@ -97,7 +97,7 @@ func (s *slot) newRunner(r *Result) taskRunner {
 
 // ReportRecords implements executor.RecordSink.
 func (s *slot) ReportRecords(r *volleyv1.RecordReport) {
-	sc := s.sched
+	sc, reads := s.sched, s.task.ReadsSoFar()()
 	for _, part := range core.SplitRecords(r) {
 		_ = sc.mu.await(context.Background(), func() bool { // it ends without an error
 			if s.lease == nil {
@@ -107,6 +107,7 @@ func (s *slot) ReportRecords(r *volleyv1.RecordReport) {
 				return false
 			}
 			sc.core.NoteRecords(s.lease.Lease, part)
+			sc.core.NoteReads(s.task.Lease, reads)
 			return true
 		})
 	}

@@ -467,6 +467,14 @@ func (c *Core[T]) NoteRecords(l *Lease[T], r *volleyv1.RecordReport) {
 	c.uncutRecords += size
 }
 
+// NoteReads adds what has gone into the checkpoint or the records that were just noted. reads is as in Result.
+func (c *Core[T]) NoteReads(lease uint64, reads *volleyv1.Reads) {
+	l := c.Lease(lease)
+	if l != nil && reads != nil {
+		c.newsOf(l).addReads(reads, &l.reportedReads)
+	}
+}
+
 // HasRoomForRecords reports whether tasks may go on reporting records. It becomes true again with a Cut, an
 // acknowledgement, or Disconnect.
 func (c *Core[T]) HasRoomForRecords() bool {
@@ -497,6 +505,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		c.setUrgent()
 	}
 	n.addHistory(r.History)
+	n.addReads(r.Reads, &l.reportedReads)
 	succeeded = r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED
 	switch cause := t.stopCause; {
 	case r.Lost, (cause == Preempted || cause == Moved) && !succeeded:

@@ -114,6 +114,22 @@ func (n *leaseNews) addHistory(u *volleyv1.HistoryUpdate) {
 	}
 }
 
+// addReads adds the paths of a record, which may be nil, that come after those reported, and counts them.
+func (n *leaseNews) addReads(all *volleyv1.Reads, reported *int) {
+	if all == nil {
+		return
+	}
+	if n.report.Reads == nil {
+		n.report.Reads = &volleyv1.Reads{}
+	}
+	n.report.Reads.Gaps |= all.GetGaps()
+	for ; *reported < len(all.GetPaths()); *reported++ {
+		use := all.GetPaths()[*reported]
+		n.report.Reads.Paths = append(n.report.Reads.Paths, use)
+		n.bytes += 20 + len(use.GetPath())
+	}
+}
+
 // addCheckpoint adds a checkpoint, replacing an earlier one of the same task.
 func (n *leaseNews) addCheckpoint(c Checkpoint) {
 	n.bytes += 28

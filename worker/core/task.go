@@ -62,6 +62,8 @@ type Result struct {
 	Metric    float64
 	HasMetric bool
 	GPU       GPUUse
+	// Reads is all that its job has read on this node; nil: that is not recorded. Its paths only grow from task to task.
+	Reads *volleyv1.Reads
 	// History has its metrics, also if it was preempted; nil: none.
 	History *volleyv1.HistoryUpdate
 	// Parts, if any, are reported instead of this result. They come from bisecting a fused task that failed.

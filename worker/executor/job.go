@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
 )
@@ -31,6 +33,10 @@ type Job struct {
 	Supervised bool
 	// IsShort: the job's last process ended before it could be sampled, so the supervisor need not send pids.
 	IsShort atomic.Bool
+
+	// recorder has what its tasks have read. The first task makes it.
+	recorder     *taskreads.Recorder
+	recorderOnce sync.Once
 
 	isArray bool
 	// encoded goes into the record of its supervised task; nil: it is in the specStore. It is set with Supervised.

@@ -28,6 +28,7 @@ import (
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -80,6 +81,7 @@ type Processes struct {
 	recordLogs    *recordLogs
 	multiNodeJobs multinode.Store
 	watcher       stage.Watcher // of the projects in slots
+	readMonitor   taskreads.Monitor
 	fused         fusedRuns
 	nextSlot      atomic.Int64 // number of the next new slot
 
@@ -171,6 +173,7 @@ func Open(cfg Config) (p *Processes, err error) {
 		p.sockets, err = tasksocket.OpenDir(p.cfg.SocketDir, p.cfg.path(socketsDir))
 	}
 	if err == nil {
+		p.readMonitor.Dir, p.readMonitor.DataDir = p.sockets.Path, p.cfg.DataDir
 		var running []string
 		for _, x := range p.adopted {
 			p.sockets.Reserve(x.socket)
@@ -299,6 +302,7 @@ func (p *Processes) Close() error {
 	p.wg.Wait()
 	p.Cleaner.Flush()
 	p.watcher.Close()
+	p.readMonitor.Close()
 	p.images.store.Close()
 	if err := p.fetched.Close(p.Supervisor != nil && p.Supervisor.IsDetached()); err != nil {
 		p.log.Warn("cannot remove fetched objects", "error", err)

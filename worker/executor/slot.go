@@ -74,6 +74,8 @@ type Slot struct {
 	matching *dataset.Reader // see matchingReader
 	naming   *dataset.Reader // see namingReader
 
+	reads slotReads
+
 	outputs *taskOutputs // of the current task; nil: it has none
 
 	warm *WarmProgram // nil: none runs
@@ -123,6 +125,8 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	defer s.removeDeadLink()
+	s.reads.beginTask(&s.p.readMonitor, t)
+	defer s.reads.endTask(t, r)
 	s.outputs = newTaskOutputs(s, t)
 	defer s.outputs.close(r)
 	s.p.fused.add(t)
@@ -150,6 +154,7 @@ func (s *Slot) Idle() {
 func (s *Slot) Close() {
 	s.endWarm()
 	s.closeReader()
+	s.reads.observer.Close()
 	s.workdir.Close()
 	if s.local != nil {
 		s.local.close(s.p.log)
@@ -550,6 +555,7 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err != nil {
 		return err
 	}
+	s.reads.beginProcess(c, s.workdir.TreeIn(c.attemptDir), b.env)
 	s.spec = runner.Spec{
 		Path:    program,
 		Args:    b.args,
@@ -772,6 +778,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	}
 	s.setHost(t, proc)
 	exit, err := proc.wait(s.onPID)
+	s.reads.observer.End()
 	s.setHost(t, nil)
 	t.setOnStop(nil, nil)
 	if err != nil {
@@ -973,6 +980,7 @@ func (s *Slot) leftOnly(c *execution, name string) bool {
 // leaveDir removes the worker's files from the directory, and the directory itself if the task has left
 // nothing in it.
 func (s *Slot) leaveDir(c *execution) {
+	s.reads.observer.End() // of a warm program, or one that has not started
 	s.outputs.awaitRecords()
 	s.leaveStablePath(c)
 	if len(c.ownInputs) > 0 {
@@ -1352,6 +1360,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 			s.removeDeadLink()
 		}
 	}()
+	defer func() { r.reads = unobservedReads(t.Spec) }()
 	proc, err := s.supervised.adopt(x.Seq)
 	if err != nil {
 		// If this agent is detaching already, the task runs on.

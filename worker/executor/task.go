@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/internal/taskmetrics"
+	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/peer"
@@ -73,6 +74,8 @@ type Task struct {
 	Starts *StartSignal
 	// Metrics follows what the task reports while it runs.
 	Metrics taskmetrics.Tracker
+	// observer is set while a task runs whose reads are observed.
+	observer atomic.Pointer[taskreads.Observer]
 	// StoppedEarly is set before Stop if the job's stop rule ends the task.
 	StoppedEarly atomic.Bool
 
@@ -288,6 +291,16 @@ func (t *Task) stopReason() string {
 
 func (t *Task) outputRef() output.Ref {
 	return output.Ref{Job: t.Job, Index: t.Index, Attempt: t.Attempt}
+}
+
+// ReadsSoFar returns a function that tells what the job of a running task has read. That function blocks on the disk,
+// and may be called after t has become another task.
+func (t *Task) ReadsSoFar() func() *volleyv1.Reads {
+	observer, spec := t.observer.Load(), t.Spec
+	if observer == nil {
+		return func() *volleyv1.Reads { return unobservedReads(spec) }
+	}
+	return observer.Record
 }
 
 // trackMetrics follows the metrics of a process that has started. socket and files may be nil.

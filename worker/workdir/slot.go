@@ -238,6 +238,14 @@ func (s *Slot) MoveHome(stable, home string) error {
 	return err
 }
 
+// TreeIn returns the copy of a job's files in dir if it passes from task to task, and otherwise nil.
+func (s *Slot) TreeIn(dir string) *stage.Tree {
+	if s.spare.at != dir {
+		return nil
+	}
+	return s.spare.tree
+}
+
 // Changes returns the relative paths that the task has created or changed among its job's files. ok is
 // false if they are not known.
 func (s *Slot) Changes(dir string) (paths []string, ok bool) {

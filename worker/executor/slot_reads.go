@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/taskreads"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// slotReads observes what the processes of a slot read.
+type slotReads struct {
+	job      *Job
+	observer *taskreads.Observer // nil: the job's reads are not recorded
+	// isWatching says that a process has begun, and tree is its copy of the project if the slot keeps that.
+	isWatching bool
+	tree       *stage.Tree
+}
+
+func tracksReads(spec *volleyv1.JobSpec) bool {
+	return spec.GetProvenance().GetTracking() != nil && spec.GetCompanion() == nil
+}
+
+// unobservedReads returns the reads of a task that an earlier agent has started.
+func unobservedReads(spec *volleyv1.JobSpec) *volleyv1.Reads {
+	if !tracksReads(spec) {
+		return nil
+	}
+	return reads.Unknown()
+}
+
+// beginTask is called for each task whose job is prepared.
+func (r *slotReads) beginTask(monitor *taskreads.Monitor, t *Task) {
+	if r.job != t.job {
+		r.observer.Close()
+		*r = slotReads{job: t.job}
+		if tracksReads(t.Spec) {
+			t.job.recorderOnce.Do(func() {
+				if t.Spec.GetWorkdir() != "" {
+					t.Prepared.inputCheck.Changed() // its first check opens every input, which is no task's doing
+				}
+				t.job.recorder = taskreads.NewRecorder(t.Spec)
+			})
+			r.observer = monitor.NewObserver(t.job.recorder)
+		}
+	}
+	t.observer.Store(r.observer)
+}
+
+// beginProcess is called when its directory and all its other variables are ready.
+func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, env taskreads.Environment) {
+	if r.observer != nil {
+		r.observer.Begin(c.dir, !r.isWatching || c.ownDir && (tree == nil || tree != r.tree), env)
+		r.isWatching, r.tree = true, tree
+	}
+}
+
+// endTask gives a result the reads of its job so far.
+func (r *slotReads) endTask(t *Task, result *Result) {
+	result.reads = r.observer.Record()
+	t.observer.Store(nil)
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package taskreads
+
+import (
+	"path/filepath"
+	"sync"
+)
+
+// Monitor has what the observers of a worker share.
+type Monitor struct {
+	// Dir gets the hook and its logs. Tasks must be able to enter it, and those of other users not to list it.
+	Dir string
+	// DataDir is the worker's own. Nothing in it is a user's file, except in the task's directory.
+	DataDir string
+
+	watch    folderWatch
+	hookOnce sync.Once
+	hookErr  error
+}
+
+// subscriber collects the opens in the folders of one Observer.
+type subscriber struct {
+	job       *Recorder
+	watches   []int
+	opened    map[openEvent]bool
+	hasMissed bool
+}
+
+type openEvent struct {
+	name     string
+	isFolder bool
+	// isShared says that a task of another job ran in the folder too.
+	isShared bool
+}
+
+// NewObserver returns an observer for the tasks of a job in one slot. The caller closes it.
+func (m *Monitor) NewObserver(job *Recorder) *Observer {
+	o := &Observer{monitor: m, job: job, opens: subscriber{job: job}}
+	if job.spec.GetProvenance().GetTracking().GetPython() {
+		m.hookOnce.Do(func() { m.hookErr = installHook(m.hookDir()) })
+		if m.hookErr == nil {
+			o.log, _ = createHookLog(m.Dir) // without one, the record has a gap
+		}
+	}
+	return o
+}
+
+func (m *Monitor) hookDir() string { return filepath.Join(m.Dir, "python") }
+
+// Close ends all watches.
+func (m *Monitor) Close() { m.watch.close() }

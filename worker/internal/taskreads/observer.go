@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package taskreads
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Observer follows the processes that one slot starts for a job, one after the other. A nil Observer does nothing.
+type Observer struct {
+	monitor *Monitor
+	job     *Recorder
+	opens   subscriber
+
+	mu        sync.Mutex
+	log       *hookLog // nil: tasks get no hook
+	dir       string   // where the process has started
+	isRunning bool
+	hasHook   bool // the job's program has loaded the hook
+	isBlind   bool // a folder with inputs could not be watched
+}
+
+// Environment is that of a process which is about to start.
+type Environment interface {
+	Lookup(name string) (string, bool)
+	Set(name, value string)
+}
+
+// Begin is called before a process starts in dir. hasNewFolders is false if dir has those of the last process,
+// under whatever name.
+func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	watch := &o.monitor.watch
+	if hasNewFolders {
+		watch.removeFolders(&o.opens)
+		for name, hasInputs := range o.job.folders {
+			abs := filepath.Join(dir, name)
+			if o.job.spec.GetWorkdir() != "" {
+				abs = provenance.AbsolutePath(o.job.spec, name)
+			}
+			isWatched := watch.addFolder(&o.opens, abs, name)
+			o.isBlind = o.isBlind || hasInputs && !isWatched
+		}
+	}
+	watch.takeOpens(&o.opens, true) // those so far are the worker's own
+	o.dir, o.isRunning, o.hasHook = dir, true, false
+	if o.log == nil {
+		return
+	}
+	o.log.reset()
+	env.Set("VOLLEY_READS", o.log.file.Name())
+	own, _ := env.Lookup("PYTHONPATH")
+	if own != "" {
+		own = ":" + own
+	}
+	env.Set("PYTHONPATH", o.monitor.hookDir()+own)
+}
+
+// End is called when the process has ended, before the worker opens any of its files.
+func (o *Observer) End() {
+	if o != nil {
+		o.collectUses(false)
+	}
+}
+
+// Record returns Recorder.Record, with all that a running process has done so far.
+func (o *Observer) Record() *volleyv1.Reads {
+	if o == nil {
+		return nil
+	}
+	o.collectUses(true)
+	return o.job.Record()
+}
+
+// Close releases its watches and its log.
+func (o *Observer) Close() {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.isRunning = false
+	o.monitor.watch.removeFolders(&o.opens)
+	if o.log != nil {
+		o.log.remove()
+	}
+}
+
+func (o *Observer) collectUses(goesOn bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.isRunning {
+		return
+	}
+	o.isRunning = goesOn
+	// The hook writes before it opens, so in this order the log has all of Python's opens among the events.
+	opened, isComplete := o.monitor.watch.takeOpens(&o.opens, goesOn)
+	o.job.mu.Lock()
+	defer o.job.mu.Unlock()
+	if !isComplete || o.isBlind {
+		o.job.addGaps(reads.OpensUnknown)
+	}
+	isIntact := o.log != nil && o.readHookLog()
+	if !isIntact || !o.hasHook {
+		o.job.addGaps(reads.LookupsUnknown)
+	}
+	for event := range opened {
+		o.addOpen(event, opened)
+	}
+}
+
+// places has the folders by which the hook's paths are named. Python sees them as written, or without links.
+type places struct{ task, data, project [2]string }
+
+func withRealPath(dir string) [2]string {
+	real, _ := filepath.EvalSymlinks(dir) // empty if it is not on this node
+	return [2]string{dir, real}
+}
+
+func (o *Observer) readHookLog() bool {
+	var at *places
+	return o.log.readRecords(func(record hookRecord) {
+		switch record.kind {
+		case recordStarted:
+			o.hasHook = o.hasHook || record.name == o.job.program && record.name != ""
+		case recordForeign:
+			if !reads.UsesNoFiles(record.name) && record.name != "git" { // loggers ask git for the commit
+				o.job.addGaps(reads.LookupsUnknown)
+			}
+		case recordModule:
+			o.job.addUse(reads.ModuleOf(record.name), reads.Module, 0)
+		case recordPlugins:
+			o.job.addUse(reads.PluginModule, reads.Module, 0)
+		default:
+			if at == nil {
+				at = &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(sharding.StartDir(o.job.spec))}
+			}
+			o.addPathRecord(record, at)
+		}
+	})
+}
+
+// nameOf returns the name of an absolute path, and whether it stands for a file of the task's copy of the project. The
+// name is empty for the worker's own files.
+func (o *Observer) nameOf(abs string, at *places) (name string, isCopy bool) {
+	hasCopy := o.job.spec.GetWorkdir() == ""
+	if name, ok := relativeTo(abs, at.task[:]...); ok && hasCopy {
+		return name, true
+	}
+	for i, data := range at.data {
+		if _, ok := relativeTo(abs, data, o.monitor.Dir); ok {
+			if hasCopy { // such as ../data/x.csv
+				name, _ = filepath.Rel(at.task[i], abs)
+			}
+			return name, true
+		}
+	}
+	if name, ok := relativeTo(abs, at.project[:]...); ok {
+		return name, false
+	}
+	return abs, false
+}
+
+func (o *Observer) addPathRecord(record hookRecord, at *places) {
+	job, abs := o.job, filepath.Clean(record.name)
+	name, isCopy := o.nameOf(abs, at)
+	if name == "" || job.isLeftOut(name) {
+		return
+	}
+	switch record.kind {
+	case recordWritten:
+		job.addWritten(name)
+	case recordSearched, recordFound:
+		if job.inputs[name] && record.kind == recordSearched {
+			job.addUse(name, reads.Searched, 0)
+		} else if job.inputs[name] {
+			job.addUse(name, reads.Read, 0)
+		}
+	case recordMissed:
+		if isCopy {
+			o.addMissInCopy(name, abs)
+		} else if !path.IsAbs(name) { // elsewhere, libraries try hundreds of places
+			job.addUseInPlace(name, reads.Missed, reads.NoFile)
+		}
+	case recordRead, recordListed:
+		uses := reads.Read
+		if record.kind == recordListed {
+			uses = reads.Listed
+		}
+		if !isCopy {
+			job.addUseInPlace(name, uses, record.stamp)
+		} else if job.inputs[name] {
+			job.addUse(name, uses, 0)
+		}
+		if job.uses[name] != nil {
+			job.byPython[name] = true
+		}
+	}
+}
+
+func (o *Observer) addMissInCopy(name, abs string) {
+	uses := reads.Missed
+	if _, err := os.Lstat(abs); err == nil {
+		uses |= reads.Written
+	}
+	// Below a folder that the job makes, each task may have other names.
+	if uses == reads.Missed || o.job.inputs[path.Dir(name)] {
+		o.job.addUse(name, uses, 0)
+	}
+}
+
+// addOpen records one of the events that inotify has reported.
+func (o *Observer) addOpen(event openEvent, all map[openEvent]bool) {
+	job, name := o.job, sourceOf(event.name)
+	isPythonAlone := job.record.GetGaps()&reads.LookupsUnknown == 0
+	switch {
+	case job.isLeftOut(name):
+	case event.isFolder:
+		if !isPythonAlone && job.inputs[name] && job.uses[name].GetUses()&reads.Searched == 0 {
+			job.addUse(name, reads.Listed, 0)
+		}
+	case job.inputs[name]:
+		job.addUse(name, reads.Read, 0)
+		if job.byPython[name] || reads.IsSourceText(name) {
+			return
+		}
+		// Compiled code has read it, and may have found it by a pattern.
+		for dir := name; dir != path.Dir(dir); {
+			dir = path.Dir(dir)
+			if all[openEvent{dir, true, event.isShared}] {
+				job.addUse(reads.SiblingPattern(dir, name), reads.Listed, 0)
+			}
+		}
+	case job.spec.GetWorkdir() == "" || job.byPython[name] || isPythonAlone && reads.IsSourceText(name):
+	case event.isShared || reads.IsDocument(name):
+		job.addOpenInPlace(name, reads.Doubtful)
+	default:
+		job.addOpenInPlace(name, reads.Read)
+	}
+}
+
+// sourceOf returns the source of a compiled Python module, and any other name as it is.
+func sourceOf(name string) string {
+	dir := path.Dir(name)
+	if path.Base(dir) != "__pycache__" {
+		return name
+	}
+	stem, _, _ := strings.Cut(path.Base(name), ".")
+	return path.Join(path.Dir(dir), stem+".py")
+}

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package taskreads
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/testing/waittest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type variables map[string]string
+
+func (v variables) Lookup(name string) (string, bool) { return v[name], v[name] != "" }
+
+func (v variables) Set(name, value string) { v[name] = value }
+
+// task is a folder with files, all of which are inputs.
+type task struct {
+	t    *testing.T
+	dir  string
+	spec *volleyv1.JobSpec
+	env  variables
+}
+
+func newTask(t *testing.T, files map[string]string, command ...string) *task {
+	t.Helper()
+	tracked := &volleyv1.Provenance{Tracking: &volleyv1.ReadTracking{Python: true}}
+	k := &task{t, t.TempDir(), &volleyv1.JobSpec{Command: command, SubmitDir: "/project", Provenance: tracked}, variables{}}
+	for name, text := range files {
+		abs := filepath.Join(k.dir, name)
+		if err := os.MkdirAll(filepath.Dir(abs), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(abs, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		k.spec.Inputs = append(k.spec.Inputs, &volleyv1.Input{Path: name})
+	}
+	return k
+}
+
+func (k *task) runCommand() string {
+	k.t.Helper()
+	cmd := waittest.Command(k.t, k.spec.Command[0], k.spec.Command[1:]...)
+	cmd.Dir, cmd.Env = k.dir, os.Environ()
+	for name, value := range k.env {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		k.t.Fatalf("%v\n%s", err, out)
+	}
+	return string(out)
+}
+
+func (k *task) beginObserving() *Observer {
+	m, job := &Monitor{Dir: k.t.TempDir()}, NewRecorder(k.spec)
+	job.beganAt = time.Now() // the files are not the job's, however new
+	o := m.NewObserver(job)
+	k.t.Cleanup(func() { o.Close(); m.Close() })
+	o.Begin(k.dir, true, k.env)
+	return o
+}
+
+func (k *task) wantRecord(gaps uint32, want map[string]uint32) *volleyv1.Reads {
+	k.t.Helper()
+	o := k.beginObserving()
+	k.runCommand()
+	o.End()
+	_, _ = os.ReadFile(filepath.Join(k.dir, "README.md")) // as a worker may
+	record := reads.Merge(nil, o.Record())
+	if record.GetGaps() != gaps {
+		k.t.Errorf("%q: gaps %d, want %d", k.spec.Command, record.GetGaps(), gaps)
+	}
+	for name, uses := range want {
+		if reads.FindUse(record, name).GetUses() != uses {
+			k.t.Errorf("%s: %v, want uses %d", name, reads.FindUse(record, name), uses)
+		}
+	}
+	return record
+}
+
+func TestOpensOfAnyProgram(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"README.md": "", "a/read": "", "a/moved": "", "b/listed": "", "m.py": "", "__pycache__/m.cpython-311.pyc": ""}
+	newTask(t, files, "sh", "-c", "cat a/read __pycache__/*; mv a/moved new; ls b").wantRecord(reads.LookupsUnknown,
+		map[string]uint32{"README.md": 0, "a": 0, "a/read": reads.Read, "a/moved": reads.Read, "b": reads.Listed, "b/listed": 0, "m.py": reads.Read, "new": 0})
+}
+
+func TestUsesOfPython(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"README.md": "", "sized": "", "forked": "", "listed/a": "", "native/a.csv": "", "main.py": `
+import ctypes, importlib.util, os, pathlib
+os.path.exists("absent"), pathlib.Path("gone").is_file(), os.path.getsize("sized"), os.listdir("listed")
+importlib.util.find_spec("Optional")
+if not os.path.exists("made"): open("made", "w")
+ctypes.CDLL(None).opendir(b"native"), ctypes.CDLL(None).open(b"native/a.csv", 0)
+if os.fork() == 0: os.stat("forked"), os._exit(0)
+os.wait()
+`}
+	newTask(t, files, "python3", "main.py").wantRecord(0, map[string]uint32{
+		"README.md": 0, "absent": reads.Missed, "gone": reads.Missed, "sized": reads.Read, "forked": reads.Read, "listed": reads.Listed,
+		"optional": reads.Module, "made": reads.Missed | reads.Written, "native/a.csv": reads.Read, "native/*.csv": reads.Listed,
+	})
+}
+
+func TestUnobservedLookupsAreGaps(t *testing.T) {
+	t.Parallel()
+	for _, command := range [][]string{
+		{"python3", "-I", "-c", ""},
+		{"sh", "-c", "python3 -c ''"},
+		{"python3", "-c", "import os; os.system('true')"},
+		{"python3", "-c", "import subprocess, sys; subprocess.run([sys.executable, '-E', '-c', ''])"},
+		{"python3", "-c", "import os; os.truncate(os.environ['VOLLEY_READS'], 0)"},
+	} {
+		newTask(t, nil, command...).wantRecord(reads.LookupsUnknown, nil)
+	}
+}
+
+func TestCrowdedFolder(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{}
+	for i := range maxNamesInFolder + 1 {
+		files[fmt.Sprint("data/", i)] = ""
+	}
+	newTask(t, files, "sh", "-c", "cat data/*").wantRecord(reads.LookupsUnknown, map[string]uint32{"data": reads.Crowded | reads.Listed})
+}
+
+func TestReadsInPlaceHaveStamps(t *testing.T) {
+	t.Parallel()
+	k := newTask(t, map[string]string{"data/a": "1", "data/b": "22"}, "python3", "-c",
+		"import os; open('data/a'), open('own', 'w'), open('own'), os.system('cat data/b')")
+	k.spec.Inputs, k.spec.Workdir, k.spec.SubmitDir = nil, k.dir, k.dir
+	record := k.wantRecord(reads.LookupsUnknown, map[string]uint32{"data/a": reads.Read, "data/b": reads.Read, "own": 0})
+	for _, name := range []string{"data/a", "data/b"} {
+		info, err := os.Stat(filepath.Join(k.dir, name))
+		if err != nil || reads.FindUse(record, name).GetStamp() != reads.StampOf(info.Size(), info.ModTime().UnixNano()) {
+			t.Errorf("%s has another stamp than its file: %v", name, err)
+		}
+	}
+}
+
+func TestHookLeavesProgramsAlone(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"own/sitecustomize.py": "print('customized')", "main.py": `
+import os, pickle, shutil, sys, traceback
+class Accessor: stat = os.stat
+print(sys.path, sys.modules.get("sitecustomize"), os.stat, os.listdir("/proc/self/fd"), shutil.rmtree.avoids_symlink_attacks)
+print(Accessor().stat(path="main.py").st_size, pickle.loads(pickle.dumps(os.stat)) is os.stat)
+for bad in "absent", None, "a\0", b"\xff":
+    try: open(bad)
+    except Exception: traceback.print_exc()
+    try: os.stat(bad)
+    except Exception: traceback.print_exc()
+`}
+	for _, own := range []string{"", "own"} {
+		k := newTask(t, files, "python3", "main.py")
+		k.env["PYTHONPATH"] = own
+		want := k.runCommand()
+		o := k.beginObserving()
+		got := k.runCommand()
+		if got != want || o.Record().GetGaps() != 0 {
+			t.Errorf("with the hook, and gaps %d:\n%s\nwithout:\n%s", o.Record().GetGaps(), got, want)
+		}
+	}
+}

@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tells Volley's worker which files and modules this process uses.
+
+A record is "KIND SIZE MTIME NAME" and a zero byte: see hook_log.go. The hook keeps no descriptor, thread or lock, so
+a process may fork or be killed at any time. It imports nothing that Python has not loaded already.
+"""
+
+import os
+import sys
+
+HERE = os.path.dirname(__file__)
+MAX_RECORDS = 50000
+IMPORT_SYSTEM = ("importlib._bootstrap", "_frozen_importlib", "zipimport", "importlib.metadata", "importlib_metadata", "pkg_resources")
+# Programs and their tests may replace these later.
+real_stat, real_open, real_write, real_close, real_getcwd = os.stat, os.open, os.write, os.close, os.getcwd
+
+
+class Log:
+    """The file that all processes of a task append to."""
+
+    def __init__(self) -> None:
+        self.path = os.environ["VOLLEY_READS"]
+        self.workdir = os.path.realpath(os.environ.get("VOLLEY_WORKDIR", ".")) + "/"
+        self.library = os.path.dirname(os.__file__) + "/"
+        self.records = {}  # type: dict[tuple[str, str], bytes]
+
+    def append(self, data: bytes) -> None:
+        try:
+            descriptor = real_open(self.path, os.O_WRONLY | os.O_APPEND)
+            try:
+                if real_write(descriptor, data) < len(data):
+                    raise OSError
+            finally:
+                real_close(descriptor)
+        except OSError:
+            os.truncate(self.path, 0)  # the worker takes a log without its header for a gap
+
+    def add(self, kind: str, name: str, has_state: bool = False) -> None:
+        if len(self.records) >= MAX_RECORDS:
+            kind, name, has_state = "x", "", False
+        key = kind, name
+        if key in self.records:
+            return
+        size = modified = 0
+        if has_state:
+            try:
+                state = real_stat(name)
+                size, modified = state.st_size, state.st_mtime_ns
+                if kind == "r" and state.st_mode & 0o170000 != 0o100000:
+                    kind = "d"
+            except OSError:
+                kind = "m"
+        record = os.fsencode(" ".join((kind, str(size), str(modified), name))) + b"\0"
+        self.append(record)
+        self.records[key] = record
+
+    def add_path(self, kind: str, path: object) -> None:
+        if not isinstance(path, (str, bytes, os.PathLike)):
+            return
+        name = os.fsdecode(path)
+        if name == self.path or "\0" in name:
+            return
+        _, is_installed, below = name.partition("/site-packages/")
+        if is_installed:
+            top = below.partition("/")[0]
+            if below.endswith("/entry_points.txt"):
+                self.add("e", "")
+            elif not top.endswith("-info"):
+                self.add("i", top)
+        elif not name.startswith((self.library, "/proc/", "/sys/")):
+            self.add(kind, name if name.startswith("/") else real_getcwd() + "/" + name, kind in "rl")
+
+    def add_program(self, program: "str | bytes", words: "list[str]", env: "dict[str, str] | None") -> None:
+        """Note a new process, unless it is a Python that will load this hook."""
+        name, variables = os.path.basename(os.fsdecode(program)), os.environ if env is None else env
+        if name.startswith("python") and "VOLLEY_READS" in variables and HERE in variables.get("PYTHONPATH", ""):
+            options = [word for word in map(os.fsdecode, words) if word[:1] == "-" and word[:2] != "--"]
+            if not set("".join(options)) & set("EIS"):
+                return
+        self.add("x", name)
+
+    def continue_in_next_task(self) -> None:
+        """Begin the log of a task that was forked from a process of an earlier one."""
+        self.records = {key: record for key, record in self.records.items() if not (key[1] + "/").startswith(self.workdir)}
+        self.path = os.environ["VOLLEY_READS"]
+        self.append(b"".join(self.records.values()))
+
+
+def is_called_by(modules: "tuple[str, ...]", depth: int) -> bool:
+    """Report whether the caller's caller, or one so many frames above it, is in one of the modules."""
+    try:
+        return str(sys._getframe(2 + depth).f_globals.get("__name__")).startswith(modules)
+    except ValueError:
+        return False
+
+
+EVENTS = frozenset((
+    "open", "import", "sqlite3.connect", "os.link", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir",
+    "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "volley.forked",
+))  # fmt: skip
+
+
+def on_event(event: str, args: tuple) -> None:
+    if event not in EVENTS:
+        return
+    try:
+        if event == "open":
+            if args[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):
+                log.add_path("w", args[0])
+            elif not is_called_by(("linecache",), 1):  # it only quotes a line in a warning
+                log.add_path("r", args[0])
+                if isinstance(args[0], str) and "/__pycache__/" in args[0]:
+                    folder, _, name = args[0].rpartition("/__pycache__/")
+                    log.add_path("r", folder + "/" + name.partition(".")[0] + ".py")
+        elif event == "import":
+            log.add_path("r", args[1])  # the file of a compiled module, or None
+        elif event in ("sqlite3.connect", "os.link"):
+            log.add_path("r", args[0])
+        elif event in ("os.listdir", "os.scandir"):
+            log.add_path("s" if is_called_by(IMPORT_SYSTEM, 0) else "l", args[0] or ".")
+        elif event in ("os.rename", "os.remove", "os.mkdir"):
+            log.add_path("w", args[0])
+            log.add_path("w", args[1])
+        elif event == "volley.forked":
+            log.continue_in_next_task()
+        elif event == "os.system":
+            log.add("x", "sh")
+        else:
+            log.add_program(args[0], args[1], args[-1])
+    except OWN_ERRORS as error:
+        give_up(error)
+
+
+OWN_ERRORS = (OSError, ValueError, TypeError, LookupError, AttributeError, RecursionError)
+
+
+def give_up(error: Exception) -> None:
+    """Leave a gap in the record for an error of the hook. One from a signal handler is the program's."""
+    if isinstance(error, TimeoutError):
+        raise error
+    try:
+        log.add("x", "")
+    except OWN_ERRORS:
+        return
+
+
+class ObservedLookup:
+    """Stands in for os.stat or the like, which raise no audit event. Like them, it does not become a method in a class."""
+
+    def __init__(self, name: str) -> None:
+        self.__wrapped__ = real = getattr(os, name)
+        self.__name__ = self.__qualname__ = name
+        self.__module__, self.__doc__ = "os", real.__doc__
+        for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks, os.supports_effective_ids):
+            if real in functions:
+                functions.add(self)
+
+    def __call__(self, *args: object, **options: object) -> object:
+        try:
+            if options.get("dir_fd") is None and not is_called_by(("linecache",), 0) and not is_called_by(("inspect",), 1):
+                log.add_path("r", args[0] if args else options.get("path"))
+        except OWN_ERRORS as error:
+            give_up(error)
+        try:
+            return self.__wrapped__(*args, **options)
+        except Exception as error:
+            error.__traceback__ = None  # tracebacks do not show this frame
+            raise
+
+    def __reduce__(self) -> str:
+        return self.__name__
+
+    def __repr__(self) -> str:
+        return repr(self.__wrapped__)
+
+
+class ModuleObserver:
+    """A finder that finds nothing. import_module and find_spec raise no audit event."""
+
+    @staticmethod
+    def find_spec(name: str, path: object = None, target: object = None) -> None:
+        try:
+            folder = str(path[0]) if isinstance(path, list) and len(path) == 1 else ""
+            if "/site-packages/" not in folder and not folder.startswith(log.library):
+                log.add("i", name.rpartition(".")[2])
+        except OWN_ERRORS as error:
+            give_up(error)
+
+    @staticmethod
+    def find_distributions(context: object = None) -> tuple:
+        ModuleObserver.find_spec((getattr(context, "name", None) or "").partition(".")[0])
+        return ()
+
+    @staticmethod
+    def invalidate_caches() -> None:
+        pass
+
+
+def install_hook() -> None:
+    sys.addaudithook(on_event)
+    sys.meta_path.insert(0, ModuleObserver)
+    for name in ("stat", "lstat", "access"):
+        setattr(os, name, ObservedLookup(name))
+    for program in [sys.executable, *getattr(sys, "argv", ())[:1]]:
+        log.add("p", os.path.basename(program))
+    for name in list(sys.modules):  # .pth files have imported some
+        log.add("i", name.partition(".")[0])
+
+
+try:
+    log = Log()
+    install_hook()
+except OWN_ERRORS:
+    pass  # without a record of its start, the process counts as not observed
