@@ -766,6 +766,17 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 	return r, explainRefusedSpec("plan job", s.Spec, err)
 }
 
+// UsedInPlace returns the paths that earlier jobs with the name and project of spec have used in place, for
+// ReadTracking.states. ok is false if the coordinator does not track reads.
+func (c *Client) UsedInPlace(ctx context.Context, spec *volleyv1.JobSpec) (paths []string, ok bool, err error) {
+	brief := &volleyv1.JobSpec{Name: spec.GetName(), SubmitDir: spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: spec.GetProvenance().GetProject()}}
+	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: brief, ReadsOnly: true})
+	if err != nil && Kind(err) == Invalid { // an older coordinator misses the command
+		return nil, false, nil
+	}
+	return r.GetUsedInPlace(), r.GetKnowsReads(), err
+}
+
 // Resolve finds the job that a user means: an id, "id:index" or "id#rank". A
 // name in place of the id means the newest job of that name, and the caller's
 // own before any other. An id wins over a name that looks like one. In a sweep

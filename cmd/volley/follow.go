@@ -184,7 +184,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.Files, r.LosesFiles = taskFiles(ctx, s, job, isLocal), !isLocal && losesFiles(ctx, s, job)
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
-		r.Remarks = withUnsavedWarning(ctx, s, spec, job, e.Remarks)
+		r.Remarks = withUnsavedWarning(ctx, s, spec, job, append(readsRemarks(spec, e), e.Remarks...))
 		addFailures(ctx, a, s, &r, spec, e)
 	}
 	addFailedRecords(ctx, s, &r, spec)

@@ -153,3 +153,11 @@ func commitText(p *volleyv1.Provenance) string {
 	}
 	return commit
 }
+
+// readsRemarks returns the warnings about what the tasks of a job have missed, or read unwatched.
+func readsRemarks(spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) (remarks []*volleyv1.FailureGroup) {
+	for _, warning := range jobfile.ReadsWarnings(spec, e.GetReads()) {
+		remarks = append(remarks, &volleyv1.FailureGroup{Reason: warning})
+	}
+	return remarks
+}

@@ -69,6 +69,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		}
 		r := progress.Report{Job: d.Job, Noun: progress.Noun(d.Spec), Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
 		if ref.String() == ref.ID { // the whole job
+			e.Remarks = append(readsRemarks(d.Spec, e), e.Remarks...)
 			r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
 			addFailedRecords(ctx, s, &r, d.Spec)
 		}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 var reuseSeeds = flag.Int("reuse-seeds", 1, "sequences of random edits in TestReuseEqualsFresh")
@@ -222,6 +224,69 @@ func TestReuseEqualsFresh(t *testing.T) {
 				}
 				if strings.HasPrefix(names[len(names)-1], "upstream job") && !slices.Contains(ran, "evaluate-0") {
 					t.Fatal("the evaluation of new models did not run")
+				}
+			}
+		})
+	}
+}
+
+// hiddenReaders are programs whose source does not show the file that they read. text is its content, with a number.
+var hiddenReaders = []struct{ name, program, file, text string }{
+	{"optional file with a built name", `import os
+def load(*parts):
+    name = ".".join(parts)
+    return open(name).read() if os.path.exists(name) else "defaults"
+print(load("overrides", "toml"))
+`, "project/overrides.toml", "rate = %d"},
+	{"compiled library with a query", `import ctypes, os
+def sql(query):
+    return os.read(ctypes.CDLL(None).open(query.split("'")[1].encode(), 0), 99)
+print(sql("select * from 'rows.csv'"))
+`, "project/rows.csv", "n\n%d"},
+	{"module that a file names", `import importlib, json
+print(importlib.import_module(json.load(open("choice.json"))["model"].lower()).width)
+`, "project/wide.py", "width = %d"},
+	{"library with a file in the home", `import netrc
+print(netrc.netrc().hosts)
+`, "home/.netrc", "machine example.com login user%d"},
+	{"compressed list of absolute paths", `import gzip
+print([open(line.strip()).read() for line in gzip.open("list.gz", "rt")])
+`, "elsewhere/sample", "%d"},
+}
+
+// TestReuseEqualsRunByHand edits, in random order, a file that a program reads and one that it does not. The job must
+// print what the program prints by hand, and run only after the first kind of edit.
+func TestReuseEqualsRunByHand(t *testing.T) {
+	t.Parallel()
+	for i, reader := range slices.Repeat(hiddenReaders, *reuseSeeds) {
+		t.Run(reader.name, func(t *testing.T) {
+			t.Parallel()
+			p := &pipeline{top: t.TempDir()}
+			p.folder = folder{t: t, dir: filepath.Join(p.top, "project"), env: []string{"HOME=" + filepath.Join(p.top, "home")}}
+			byHand := func(line string) string {
+				cmd := waittest.Command(t, "sh", "-c", line)
+				cmd.Dir, cmd.Env = p.dir, append(os.Environ(), p.env...)
+				out, err := cmd.CombinedOutput()
+				if err != nil {
+					t.Fatalf("%s: %v\n%s", line, err, out)
+				}
+				return string(out)
+			}
+			p.put("project/main.py", reader.program)
+			p.put("project/job.yaml", "command: [python3, main.py]\n")
+			p.put("project/choice.json", `{"model": "WIDE"}`)
+			p.put("project/list", "TOP/elsewhere/sample\n")
+			p.put("project/README.md", "")
+			p.put(reader.file, fmt.Sprintf(reader.text, 0))
+			byHand("gzip list && git init -q && git add .")
+			p.mustRun("run", "job.yaml")
+			for n, choice := range rand.New(rand.NewPCG(uint64(i), 36)).Perm(3) {
+				edited := []string{"project/README.md", reader.file}[choice%2]
+				p.put(edited, fmt.Sprintf(reader.text, 10+n))
+				plan := p.mustRun("run", "job.yaml")
+				got, want := p.mustRun("logs", "job"), byHand("python3 -B main.py")
+				if got != want || strings.Contains(plan, "1 done before") == (edited == reader.file) {
+					t.Fatalf("after an edit of %s:\n%sprinted %q, and by hand %q", edited, plan, got, want)
 				}
 			}
 		})

@@ -58,6 +58,16 @@ func (j *Job) Reuses() bool { return j.submission.Reuse }
 // withSteps returns the job and, if it is a flow, its steps.
 func (j *Job) withSteps() []*jobfile.Loaded { return append([]*jobfile.Loaded{j.Loaded}, j.Steps...) }
 
+// listFiles makes the files of the job's inputs part of its submission.
+func (j *Job) listFiles() {
+	j.submission.Files = nil
+	for _, part := range j.withSteps() {
+		for _, in := range part.Inputs {
+			j.submission.Files = append(j.submission.Files, in.Path)
+		}
+	}
+}
+
 // listBlobs makes the blobs of the job's records part of its submission.
 func (j *Job) listBlobs() {
 	j.submission.Blobs = nil
@@ -119,10 +129,8 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			part.Spec.Placement = cmp.Or(part.Spec.Placement, &volleyv1.Placement{})
 			part.Spec.Placement.Pool = o.Pool
 		}
-		for _, in := range part.Inputs {
-			j.submission.Files = append(j.submission.Files, in.Path)
-		}
 	}
+	j.listFiles()
 	j.listBlobs()
 	return j, nil
 }

@@ -52,6 +52,8 @@ type Submitter struct {
 	// prepared has the last job of each name that Prepare has seen, and checkedQueues their queues.
 	prepared      map[string]*volleyv1.JobSpec
 	checkedQueues map[string]bool
+	// knowsReads is set once the coordinator has said that it tracks reads.
+	knowsReads bool
 }
 
 func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
@@ -69,7 +71,7 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 		warnings = append(warnings, j.runOnceNote)
 	}
 	if !j.options.Register {
-		for _, step := range []func(context.Context, *Job) ([]string, error){s.finishUnlessWaiting, s.fitToCluster} {
+		for _, step := range []func(context.Context, *Job) ([]string, error){s.trackReads, s.finishUnlessWaiting, s.fitToCluster} {
 			more, err := step(ctx, j)
 			if warnings = append(warnings, more...); err != nil {
 				return warnings, err
@@ -114,6 +116,35 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 		return warnings, nil
 	}
 	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
+}
+
+// trackReads gives a job its extra files, and the state of what its earlier runs have read, unless the coordinator is
+// too old to tell which of those count.
+func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, err error) {
+	defer j.listFiles()
+	for _, part := range j.withSteps() {
+		if !part.CanTrackReads() {
+			continue
+		}
+		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || part.Spec.GetPlacement().GetPool() != "", Jobs: len(j.Steps)}
+		comparesNow := j.Reuses() && !j.options.Stored
+		if comparesNow || !s.knowsReads {
+			o.UsedInPlace, s.knowsReads, err = s.Client.UsedInPlace(ctx, part.Spec)
+		}
+		if err != nil && client.Kind(err) != client.Refused { // the submit reports that
+			return nil, err
+		}
+		if !s.knowsReads {
+			return nil, nil
+		}
+		if !comparesNow {
+			o.UsedInPlace = nil
+		}
+		if err := part.TrackReads(ctx, o); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 // finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.

@@ -61,7 +61,7 @@ func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded,
 func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string) {
 	reads := map[string]bool{}
 	for _, in := range other.GetInputs() {
-		reads[in.GetPath()] = true
+		reads[in.GetPath()] = in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA
 	}
 	var places []string
 	if dir := other.GetWorkdir(); dir != "" {
@@ -74,6 +74,9 @@ func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string
 		}
 	}
 	for i, in := range l.Inputs {
+		if l.Spec.GetInputs()[i].GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA {
+			continue
+		}
 		if !in.External && !l.Spec.GetInputs()[i].GetDirectory() && !reads[in.Name] && !in.IsProgram() && provenance.Ignores(places, in.Path) {
 			names = append(names, in.Name)
 		}

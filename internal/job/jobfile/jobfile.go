@@ -124,6 +124,8 @@ type Loaded struct {
 	Warnings []Diagnostic
 
 	doc *document
+	// programs is what TrackReads needs; nil: there is nothing to track, or it was called.
+	programs *programInputs
 }
 
 // InputFile is the location of one of Spec.Inputs on this machine.
@@ -228,6 +230,18 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		_ = l.localImage.Close() // opened for reading
 	}
 	return out, err
+}
+
+// CanTrackReads reports whether TrackReads may be called.
+func (l *Loaded) CanTrackReads() bool { return l.programs != nil }
+
+// TrackReads adds the files that tasks may need although nothing names them, and asks workers to record what tasks
+// read. It is a step of its own because it needs an answer of the coordinator. It blocks on the disk until ctx ends.
+func (l *Loaded) TrackReads(ctx context.Context, o TrackingOptions) error {
+	tracker := readTracker{programInputs: l.programs, job: l, options: o}
+	l.programs = nil
+	tracker.completeSpec(ctx)
+	return ctx.Err()
 }
 
 // Close releases Data and LocalImage. Nothing depends on its success: they are temporary, or were only read.

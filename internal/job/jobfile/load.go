@@ -96,6 +96,7 @@ type loader struct {
 	size     uint64   // number of tasks
 	leftOut  []string // see Loaded.LeftOut
 	watched  []WatchedPath
+	programs *programInputs
 	data     *mapData // nil unless the job is a map, and its data could be read
 	// localImage is the job's image if it is a file or directory, and imagePath its absolute path.
 	localImage *image.Local
@@ -161,6 +162,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
+	if hasReadsToTrack(spec, inputs) {
+		out.programs = l.programs
+	}
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)
@@ -352,7 +356,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	if err != nil || l.report.failed() {
 		return nil, err // report errors before reading gigabytes
 	}
-	l.leftOut = inputs.leftOut
+	l.leftOut, l.programs = inputs.leftOut, programs
 	setStartDir(l.Spec, dir.dir, list)
 
 	d := digester{projectDir: dir, cache: openDigestCache(l.o.CacheDir, l.dir)}

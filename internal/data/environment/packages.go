@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package environment
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"hash"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Package is an installed Python package. The one without a name stands for the rest of the environment.
+type Package struct {
+	Name, Version string
+	Digest        []byte
+	// Entries are its files and folders at the top of site-packages.
+	Entries []string
+	// IsPlugin says that it offers entry points to other packages.
+	IsPlugin bool
+	// ActsWithoutImport says that it has a .pth file, or a library that others may load.
+	ActsWithoutImport bool
+
+	sum hash.Hash
+}
+
+// ListPackages returns the packages of a Python environment, or nil for any other. With a listing, their digests cover
+// the sizes and times of all files; without one, only what installers have recorded.
+func ListPackages(dir string, listing *Listing) []*Package {
+	sites, _ := fs.Glob(os.DirFS(dir), "lib/python*/site-packages") // the pattern is valid
+	if len(sites) == 0 {
+		return nil
+	}
+	rest := &Package{ActsWithoutImport: true, sum: sha256.New()}
+	packages, owners := []*Package{rest}, map[string]*Package{} // by path in dir
+	for _, site := range append(sites, "conda-meta") {
+		if _, err := os.Readlink(filepath.Join(dir, path.Dir(site))); err == nil && site != "conda-meta" {
+			continue // conda's python3.1 -> python3.12
+		}
+		entries, _ := os.ReadDir(filepath.Join(dir, site)) // most environments lack one of them
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name(), ".dist-info") {
+				packages = append(packages, readPackage(dir, site, e.Name(), owners))
+			}
+		}
+		for _, e := range entries {
+			if info, err := e.Info(); err == nil {
+				addToOwner(owners, rest, entry{site + "/" + e.Name(), info})
+			}
+		}
+	}
+	if listing != nil {
+		for _, e := range listing.entries {
+			if !e.info.IsDir() {
+				addToOwner(owners, rest, e)
+			}
+		}
+	}
+	for _, p := range packages {
+		p.Digest = p.sum.Sum(nil)[:12]
+	}
+	return packages
+}
+
+func addToOwner(owners map[string]*Package, rest *Package, e entry) {
+	owner := owners[e.rel]
+	if isBytecode(e.rel) || e.info.IsDir() && owner != nil {
+		return
+	}
+	if owner == nil {
+		owner = rest
+	}
+	fmt.Fprintf(owner.sum, "%q\n", e.rel)
+	if !e.info.IsDir() {
+		fmt.Fprintln(owner.sum, e.info.Size(), e.info.ModTime().UnixNano())
+	}
+}
+
+// readPackage reads a folder such as numpy-2.1.0.dist-info, and adds the package's files to owners.
+func readPackage(dir, site, folder string, owners map[string]*Package) *Package {
+	p := &Package{sum: sha256.New()}
+	p.Name, p.Version, _ = strings.Cut(strings.ToValidUTF8(strings.TrimSuffix(folder, ".dist-info"), "?"), "-")
+	record, _ := os.ReadFile(filepath.Join(dir, site, folder, "RECORD"))
+	fmt.Fprintf(p.sum, "%s\n%s", folder, record)
+	owners[site+"/"+folder] = p
+	for line := range strings.Lines(strings.ToValidUTF8(string(record), "?")) {
+		file, _, _ := strings.Cut(line, ",") // one with a comma in its name counts with the rest
+		if isBytecode(file) {
+			continue
+		}
+		top, _, _ := strings.Cut(file, "/")
+		if top != ".." && top != folder && owners[site+"/"+top] != p {
+			p.Entries, owners[site+"/"+top] = append(p.Entries, top), p
+		}
+		owners[path.Join(site, file)] = p
+		base := path.Base(file)
+		isLibrary := strings.HasPrefix(base, "lib") && (strings.Contains(base, ".so") || strings.HasSuffix(base, ".dylib")) && !strings.HasSuffix(top, ".libs")
+		p.ActsWithoutImport = p.ActsWithoutImport || isLibrary || strings.HasSuffix(top, ".pth")
+	}
+	p.ActsWithoutImport = p.ActsWithoutImport || len(record) == 0
+	points, _ := os.ReadFile(filepath.Join(dir, site, folder, "entry_points.txt"))
+	for line := range strings.Lines(string(points)) {
+		group, ok := strings.CutPrefix(strings.TrimSpace(line), "[")
+		host, _, _ := strings.Cut(strings.TrimSuffix(group, "]"), ".")
+		p.IsPlugin = p.IsPlugin || ok && !slices.Contains([]string{"console_scripts", "gui_scripts", "pipx", "distutils", "validate_pyproject", p.Name}, host)
+	}
+	return p
+}

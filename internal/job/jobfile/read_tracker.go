@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// TrackingOptions are those of Loaded.TrackReads.
+type TrackingOptions struct {
+	// UsedInPlace is as in PlanJobResponse, and Remote as in ReadTracking.
+	UsedInPlace []string
+	Remote      bool
+	// Jobs is how many steps of a flow share the limit on files.
+	Jobs int
+}
+
+// hasReadsToTrack is false if tasks can neither miss a file nor have their results reused wrongly.
+func hasReadsToTrack(spec *volleyv1.JobSpec, inputs []*inputItem) bool {
+	return (len(inputs) > 0 || !reads.UsesNoFiles(reads.OnlyProgram(spec))) && spec.GetAws() == nil && spec.GetContainer().GetDirectory() == "" &&
+		(spec.GetWorkdir() == "" || spec.GetProvenance() != nil)
+}
+
+// readTracker does the work of Loaded.TrackReads.
+type readTracker struct {
+	*programInputs
+	job     *Loaded
+	options TrackingOptions
+}
+
+func (t *readTracker) completeSpec(ctx context.Context) {
+	spec, tracking := t.job.Spec, &volleyv1.ReadTracking{Remote: t.options.Remote}
+	spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})
+	spec.Provenance.Tracking = tracking
+	var pinned []string
+	for _, n := range listItems(t.job.doc.root.get("reuse").get("watch")) {
+		pinned = append(pinned, filepath.Clean(n.text), filepath.Join(t.jobDir(), n.text))
+	}
+	usesPython := strings.Contains(spec.GetRun()+strings.Join(spec.GetCommand(), " "), "python")
+	for i, file := range t.job.Inputs {
+		it, in := t.inputs.items[file.Path], spec.Inputs[i]
+		if !provenance.Ignores(pinned, it.abs) {
+			in.Role = t.roleOf(it)
+			if it.kind == packageEnvironment || it.kind == watchedDirectory && !it.incidental {
+				tracking.Packages = append(tracking.Packages, rememberFact(t.o.cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
+					return listPackages(sharding.InputName(in), it)
+				})...)
+			}
+		}
+		usesPython = usesPython || strings.HasSuffix(it.name, ".py") || strings.HasSuffix(it.name, ".ipynb")
+	}
+	tracking.Python = t.container == nil && (usesPython || len(tracking.Packages) > 0) // paths in an image mean other files
+	if !t.inPlace {
+		t.addExtraFiles(ctx)
+	}
+	tracking.States = t.observeUsedPaths()
+}
+
+// roleOf says how an input counts that the job file or its programs name.
+func (t *readTracker) roleOf(it *inputItem) volleyv1.InputRole {
+	real, _ := t.files().evalSymlinks(it.abs)
+	isObservable := it.kind == plainFile && !it.input.GetEscaped() && len(it.name) <= reads.MaxPathBytes && real == filepath.Join(t.realDir, it.name) &&
+		(t.inPlace || it.input.GetExternal() == "" && !it.opened) && !t.isMounted(it.abs)
+	isNamed := it.isDeclared() && filepath.Join(t.jobDir(), strings.TrimPrefix(it.why, declaredPrefix)) == it.abs || it.why == t.inputs.currentReason()
+	switch {
+	case !isObservable, isNamed, it.isDeclared() && !it.incidental && !reads.IsSourceText(it.name):
+		return volleyv1.InputRole_INPUT_ROLE_UNSPECIFIED
+	case it.incidental && !t.inPlace, it.incidental && reads.IsDocument(it.name):
+		return volleyv1.InputRole_INPUT_ROLE_INCIDENTAL
+	default:
+		return volleyv1.InputRole_INPUT_ROLE_GUESSED
+	}
+}
+
+func (t *readTracker) addExtraFiles(ctx context.Context) {
+	// A digester of its own, since a file that mentions VOLLEY_INDEX is most likely another job's.
+	d := digester{projectDir: t.projectDir, cache: openDigestCache(t.o.CacheDir, t.jobDir())}
+	defer d.cache.save(t.jobDir())
+	for _, it := range findExtraFiles(t.programInputs, max(1, t.options.Jobs)) {
+		if err := d.digest(ctx, it); err != nil || it.input.GetExternal() != "" {
+			continue // it is unreadable, or being written
+		}
+		it.input.Role = volleyv1.InputRole_INPUT_ROLE_EXTRA
+		t.job.Spec.Inputs = append(t.job.Spec.Inputs, it.input)
+		t.job.Inputs = append(t.job.Inputs, InputFile{Path: it.abs, Name: it.name, Why: it.why, Incidental: true})
+	}
+}
+
+// observeUsedPaths returns ReadTracking.states.
+func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
+	spec := t.job.Spec
+	covered, globs := map[string]bool{}, slices.Clone(spec.GetProvenance().GetIgnore())
+	for _, w := range spec.GetProvenance().GetWatched() {
+		covered[w.GetPath()] = true
+		if provenance.IsGlob(w.GetPath()) {
+			globs = append(globs, w.GetPath())
+		}
+	}
+	for _, table := range []*node{t.job.doc.root.get("map").get("over"), t.job.doc.root.get("sweep").get("file")} {
+		if table != nil && table.isScalar() { // their records count one by one
+			text := t.report.late.replaceAll(table.text, "*")
+			globs = append(globs, t.nameOf(filepath.Clean(text)), t.nameOf(filepath.Join(t.jobDir(), text)))
+		}
+	}
+	for _, name := range t.options.UsedInPlace {
+		abs := provenance.AbsolutePath(spec, name)
+		if hasParentIn(covered, name) || provenance.Ignores(globs, name) || t.neverCounts(abs) {
+			continue
+		}
+		state := &volleyv1.PathState{Path: name, Stamp: reads.NoFile}
+		info, err := os.Stat(abs)
+		if t.isMap && (err != nil || info.IsDir()) { // files come and go with their records
+			continue
+		}
+		if err == nil {
+			if t.isOwnOutput(info) || t.isShared(abs, info) || holdsSecret(spec, abs, info) {
+				continue
+			}
+			_, changed := environment.FileTimes(info)
+			state.Stamp, state.ChangedAt = reads.StampOf(info.Size(), info.ModTime().UnixNano()), changed.UnixMilli()
+			t.job.Watched = append(t.job.Watched, WatchedPath{Name: name, Why: "used by an earlier run", Folder: info.IsDir(), Files: 1, Bytes: info.Size()})
+		}
+		states = append(states, state)
+	}
+	return states
+}
+
+// hasParentIn reports whether a path, or a folder above it, is in the set.
+func hasParentIn(set map[string]bool, name string) bool {
+	for !set[name] && name != filepath.Dir(name) {
+		name = filepath.Dir(name)
+	}
+	return set[name]
+}
+
+// neverCounts reports whether a path that tasks have used is covered in another way, or changes for other reasons.
+func (t *readTracker) neverCounts(abs string) bool {
+	return dirContains(abs, t.dir) || dirContains(abs, t.base) || t.watcher.isCovered(abs, false) || t.isVolleyState(abs) || t.inputs.inWatchedDirectory(abs) ||
+		!t.contains(abs) && isMachinePath(abs) || environment.Containing("/", abs) != ""
+}
+
+// isMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.
+func isMachinePath(abs string) bool {
+	return project.IsSystemPath(abs) || strings.Contains(abs, "/lib/python") || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
+		return slices.Contains(credentialFolders, element) || slices.Contains([]string{".cache", "Caches", ".triton"}, element) || strings.HasPrefix(element, "torchinductor_")
+	})
+}
+
+func listPackages(name string, it *inputItem) (list []*volleyv1.InstalledPackage) {
+	for _, p := range environment.ListPackages(it.abs, it.listing) {
+		var modules []string
+		for _, entry := range append(p.Entries, p.Name) {
+			modules = append(modules, reads.ModuleOf(entry))
+		}
+		if p.IsPlugin {
+			modules = append(modules, reads.PluginModule)
+		}
+		if p.ActsWithoutImport {
+			modules = nil
+		}
+		slices.Sort(modules)
+		list = append(list, &volleyv1.InstalledPackage{Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules)})
+	}
+	return list
+}

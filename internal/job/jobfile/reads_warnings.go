@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// ReadsWarnings names the files that tasks looked for in vain although the project on this machine has them, and a folder
+// of which they read more than is recorded. Each warning has the line to add to the job file.
+func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []string) {
+	const most = 5
+	missed := findMissedFiles(spec, record)
+	if len(missed) > 0 {
+		names, words := strings.Join(missed[:min(len(missed), most)], ", "), map[string]bool{}
+		if len(missed) > most {
+			names += fmt.Sprintf(" and %d more", len(missed)-most)
+		}
+		for _, name := range missed {
+			if len(missed) > most && path.Dir(name) != "." {
+				name = path.Dir(name)
+			}
+			words[flowWord(relOrAbs(spec.GetSubmitDir(), provenance.AbsolutePath(spec, name)))] = true
+		}
+		list := slices.Sorted(maps.Keys(words))
+		warnings = append(warnings, fmt.Sprintf("tasks looked in vain for %s, which the project has: add `inputs: [%s]`", names, strings.Join(list[:min(len(list), 4*most)], ", ")))
+	}
+	for _, use := range record.GetPaths() {
+		name := use.GetPath()
+		isUnwatched := use.GetUses()&reads.Crowded != 0 && use.GetStamp() != 0 && spec.GetSpace().GetMap() == nil && spec.GetProvenance().GetWatchedAt() != 0
+		if isUnwatched && !isMachinePath(name) && !isWatchedOrIgnored(spec, name) {
+			return append(warnings, fmt.Sprintf("tasks read too many files in %s to watch each one: add `reuse: {watch: [%s]}`", name, flowWord(name)))
+		}
+	}
+	return warnings
+}
+
+func isWatchedOrIgnored(spec *volleyv1.JobSpec, name string) bool {
+	return provenance.Ignores(spec.GetProvenance().GetIgnore(), name) || slices.ContainsFunc(spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
+		return provenance.IsWithin(name, fixedPartOf(w.GetPath()))
+	})
+}
+
+// findMissedFiles returns sorted names, none of which lies in another.
+func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
+	if spec.GetWorkdir() != "" || len(record.GetPaths()) == 0 {
+		return nil
+	}
+	sent := map[string]bool{".": true, "results.json": true, "results.jsonl": true}
+	for _, in := range spec.GetInputs() {
+		for at := in.GetPath(); !sent[at]; at = path.Dir(at) {
+			sent[at] = true
+		}
+	}
+	outputs, missed := outputGlobs(spec, sharding.StartDir(spec), nil), map[string]bool{}
+	add := func(name string) {
+		abs := provenance.AbsolutePath(spec, name)
+		isSearchUpwards := escapes(name) && strings.HasPrefix(path.Base(name), ".")
+		if sent[name] || isSearchUpwards || dirContains(abs, spec.GetSubmitDir()) || provenance.Ignores(outputs, abs) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name) {
+			return
+		}
+		if _, err := os.Stat(abs); err == nil && !environment.Is(abs) {
+			missed[name] = true
+		}
+	}
+	for _, use := range record.GetPaths() {
+		if use.GetUses()&(reads.Missed|reads.Written) == reads.Missed && use.GetStamp() == 0 {
+			add(use.GetPath())
+		}
+		if use.GetUses()&reads.Searched == 0 || path.IsAbs(use.GetPath()) {
+			continue
+		}
+		dir := provenance.AbsolutePath(spec, use.GetPath())
+		entries, _ := os.ReadDir(dir) // the project may be on another machine
+		for _, e := range entries {
+			if reads.FindUse(record, reads.ModuleOf(e.Name())).GetUses()&reads.Module == 0 || hasModule(spec, e.Name()) {
+				continue
+			}
+			if _, err := os.Stat(filepath.Join(dir, e.Name(), "__init__.py")); err == nil || path.Ext(e.Name()) == ".py" {
+				add(path.Join(use.GetPath(), e.Name()))
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(missed)), func(name string) bool { return hasParentIn(missed, path.Dir(name)) })
+}
+
+// hasModule reports whether tasks have a module of that name in any folder: the record does not say where it was looked for.
+func hasModule(spec *volleyv1.JobSpec, file string) bool {
+	stem := "/" + strings.TrimSuffix(file, ".py")
+	return slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool {
+		return strings.HasSuffix("/"+in.GetPath(), stem+".py") || strings.Contains("/"+in.GetPath(), stem+"/")
+	})
+}
