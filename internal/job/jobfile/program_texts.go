@@ -24,6 +24,7 @@ type programText struct {
 	isShell    bool
 }
 
+// readProgramTexts returns the command first.
 func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText {
 	command := spec.GetRun() + strings.Join(spec.GetCommand(), " ")
 	for _, g := range spec.GetMultiNode().GetGroups() {

@@ -62,6 +62,7 @@ func TestUnsentVariablesAreNamed(t *testing.T) {
 		{"command: [python3, train.py, 'data=${oc.env:SPLIT}']", "", split},
 		{"run: SPLIT=${SPLIT:-debug}; echo $SPLIT", "", split},
 		{"run: SPLIT=a; echo $SPLIT", "", ""},
+		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('SPLIT')", "`passEnv: [WANDB_MODE]`"},
 		{"run: echo SPLIT datasets", "import wandb", ""},
 	} {
 		checkProgramWarnings(t, tt.job, tt.program, tt.want, o)
