@@ -70,7 +70,7 @@ func TestStopRulesSaveCompute(t *testing.T) {
 
 // replay runs four curves at a time, an epoch each in turn, and returns the best final loss.
 func replay(curves []curve, stop *volleyv1.StopRule) (best, cost float64) {
-	table := stoprule.NewTable(stoprule.Of(&volleyv1.JobSpec{Stop: stop}))
+	table := stoprule.NewTable(&volleyv1.JobSpec{Stop: stop})
 	sofar := make([]volleyv1.MetricSeries, len(curves))
 	var running []uint64
 	best = math.Inf(1)
@@ -86,7 +86,7 @@ func replay(curves []curve, stop *volleyv1.StopRule) (best, cost float64) {
 		switch atRung := table.Record(task, s); {
 		case epoch == len(c.losses):
 			best = min(best, c.losses[epoch-1])
-		case !atRung || table.Judge(task) == nil:
+		case atRung == nil || table.Judge(task) == nil:
 			running = append(running, task)
 		}
 	}

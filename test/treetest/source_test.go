@@ -36,6 +36,7 @@ var sleepers = map[string]string{
 	"test/e2e/schedules_killed_test.go":              "its kills and submits come at random moments",
 	"coordinator/internal/notify/notifier_test.go":   "a helper makes the bubbles of its tests",
 	"coordinator/internal/schedules/driver_test.go":  "its helpers are called in the bubbles of the tests",
+	"coordinator/internal/earlystop/judge_test.go":   "its helpers are called in the bubbles of the tests",
 	"worker/supervisor/started_test.go":              "it aims at a window that no event shows, and tries again when it has missed",
 	"internal/cluster/gossip/cluster_test.go":        "its helpers are called in the bubbles of the tests",
 	"worker/limit/fake_test.go":                      "its helpers are called in the bubbles of the tests",
