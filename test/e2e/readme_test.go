@@ -26,6 +26,7 @@ func TestDocuments(t *testing.T) {
 	}{
 		{"README.md", 3, 3},
 		{"docs/tutorial.md", 10, 29},
+		{"docs/search.md", 1, 2},
 		{"docs/steering.md", 1, 2},
 		{"docs/metric-files.md", 1, 2},
 		{"docs/jobfile.md", 4, 6},

@@ -135,7 +135,7 @@ func (s *Search) newPointAt(position []float64) (sharding.Point, bool) {
 	return point, ok && !s.drawn[sharding.ParamsIdentity(point)]
 }
 
-// divideTrials returns the best tenth of the trials that have a result, and the others, both in their order.
+// divideTrials returns the best tenth of the trials, but at most half of those with a result, and the others. Both keep their order.
 func (s *Search) divideTrials(results []Result) (good, rest [][]sharding.Interval) {
 	type rankedTrial struct {
 		number int
@@ -161,7 +161,7 @@ func (s *Search) divideTrials(results []Result) (good, rest [][]sharding.Interva
 		return cmp.Or(cmp.Compare(b.reached, a.reached), cmp.Compare(a.loss, b.loss), cmp.Compare(a.number, b.number))
 	})
 	isGood := make([]bool, len(s.trials))
-	for _, trial := range ranked[:min((len(ranked)+9)/10, maxGood)] {
+	for _, trial := range ranked[:min((len(s.trials)+9)/10, (len(ranked)+1)/2, maxGood)] {
 		isGood[trial.number] = true
 	}
 	for number, at := range s.trials {
