@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package metricfiles reads the metrics that training programs write for other tools: TensorBoard events, CSV and
-// JSON-lines logs, and the trainer_state.json of a Hugging Face Trainer.
+// JSON-lines logs, the run files of Weights & Biases, and the trainer_state.json of a Hugging Face Trainer.
 //
 // A [Reader] searches the folders of one attempt, and follows each file as it grows or is written anew. It keeps the
 // values of a file that is removed. It leaves out what a file held before the attempt, and opens no unchanged input.

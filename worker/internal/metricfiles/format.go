@@ -14,6 +14,7 @@ type format int
 
 const (
 	noFormat format = iota
+	wandbFormat
 	trainerStateFormat
 	csvFormat
 	jsonLinesFormat
@@ -38,6 +39,9 @@ func formatOf(name string) format {
 	case name == "results.json": // package selfreport reads it
 	case strings.Contains(name, ".tfevents."):
 		return eventsFormat
+	case name == "debug-internal.log", name == "wandb-summary.json": // W&B's notes on itself, and the last values of its run file
+	case ext == ".wandb":
+		return wandbFormat
 	case ext == ".csv", ext == ".tsv":
 		return csvFormat
 	case ext == ".jsonl", ext == ".ndjson", (ext == ".json" || ext == ".txt" || ext == ".log") && logName.MatchString(name):
@@ -50,6 +54,8 @@ func (f format) newDecoder() decoder {
 	switch f {
 	case trainerStateFormat:
 		return trainerStateDecoder{}
+	case wandbFormat:
+		return new(wandbDecoder)
 	case csvFormat:
 		return &lineDecoder{decodeLine: new(csvDecoder).decodeLine}
 	case jsonLinesFormat:
