@@ -296,7 +296,7 @@ var layers = []layer{
 	},
 	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
-		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "worker/checkpoint"},
+		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
 	},
 	{
@@ -335,7 +335,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskreads",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
