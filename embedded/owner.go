@@ -54,7 +54,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	}
 	var isOpen atomic.Bool
 	defer isOpen.Store(true)
-	srv, err := coordinator.Open(ctx, coordinator.Config{
+	config := coordinator.Config{
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
 		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
@@ -62,10 +62,16 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		LocalNode:          workerDir(d.path("worker")),
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
-	})
+	}
+	idle := &idleNode{workerDir: workerDir(d.path("worker"))}
+	if !c.Worker {
+		config.LocalNode = idle
+	}
+	srv, err := coordinator.Open(ctx, config)
 	if err != nil {
 		return nil, &Error{What: "the coordinator cannot start", Err: err}
 	}
+	idle.server.Store(srv)
 	ep.Addr = srv.Addr()
 	if socket != "" {
 		ep.Addr = "unix:" + socket

@@ -118,23 +118,7 @@ func (k *link) putOutput(ctx context.Context, digest []byte, content io.Reader) 
 	if err := k.mu.await(ctx, func() bool { s = k.session; return s != nil }); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := s.outputs.PutOutput(ctx)
-	if err != nil {
-		return err
-	}
-	job := outputfiles.JobOf(ctx)
-	for buf := make([]byte, 64<<10); ; digest, job = nil, 0 {
-		n, readErr := content.Read(buf)
-		if readErr != nil && !errors.Is(readErr, io.EOF) {
-			return readErr
-		}
-		if err := stream.Send(&volleyv1.PutOutputRequest{Digest: digest, Job: job, Data: buf[:n]}); err != nil || readErr != nil {
-			_, err = stream.CloseAndRecv() // it has the cause of a failed Send
-			return err
-		}
-	}
+	return outputfiles.Put(ctx, s.outputs, digest, content)
 }
 
 // askUnneeded asks the coordinator which of the jobs it has forgotten. It does nothing without a session,

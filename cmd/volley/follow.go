@@ -185,6 +185,9 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
 		r.Remarks = withUnsavedWarning(ctx, s, spec, job, append(readsRemarks(spec, e), e.Remarks...))
+		if lacksAddedOutputs(e.Remarks) {
+			r.Outputs = fmt.Sprintf("some are missing; `volley get %s --list` names those that are kept", job.GetId())
+		}
 		addFailures(ctx, a, s, &r, spec, e)
 	}
 	addFailedRecords(ctx, s, &r, spec)

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -98,6 +99,10 @@ func clashWarner(a *app) func(string, uint64, uint64) {
 
 func hasResults(job *volleyv1.Job) bool {
 	return job.GetCounts().GetSucceeded()+job.GetRecords().GetDone()+job.GetRecords().GetReused() > 0
+}
+
+func lacksAddedOutputs(remarks []*volleyv1.FailureGroup) bool {
+	return slices.ContainsFunc(remarks, func(g *volleyv1.FailureGroup) bool { return strings.Contains(g.GetReason(), filelist.NotAdded) })
 }
 
 // outputsHint says where the outputs of a job are, or how to get them; empty: it has none.

@@ -457,7 +457,8 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		if hint := ignoreHint(l, p); hint != "" {
 			fmt.Fprintln(r.messages, hint)
 		}
-		if text := earlierCheckpointHint(ctx, r.session, l.Spec, p.GetTotal(), ""); text != "" {
+		resumes := slices.ContainsFunc(p.GetReasons(), func(reason string) bool { return strings.HasPrefix(reason, why.ResumesForOutputs) })
+		if text := earlierCheckpointHint(ctx, r.session, l.Spec, p.GetTotal(), ""); text != "" && !resumes {
 			fmt.Fprintln(r.messages, "what changed "+text)
 		}
 	}

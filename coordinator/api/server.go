@@ -216,12 +216,14 @@ func New(c Config) *Server {
 		Referenced: blobs.referencedWithOutputs, Log: cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
 	})
 	losses := &outputstore.LossFinder{Blobs: c.Blobs, Objects: blobs.outputs, Peers: c.PeerConns}
+	plans := planner.New(c.Engine, cache, outputs, losses.FindLost)
+	plans.Tasks = &taskReader{engine: c.Engine, fetcher: fetcher, blobs: blobs, local: c.LocalNode}
 	c.Images.OnChange(hub.imagesChanged)
 	waits.OnChange(hub.waitsChanged)
 	s := &Server{
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner.New(c.Engine, cache, outputs, losses.FindLost), blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, waits: waits, images: c.Images},

@@ -94,6 +94,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if s := e.GetSubmit(); s.GetShownReasons() && mayWrite(j, state.FormatShownReasons) != nil {
 		s.ShownReasons = false
 	}
+	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), isReread) && mayWrite(j, state.FormatReread) != nil {
+		s.Reuse = slices.DeleteFunc(s.Reuse, isReread) // these tasks run again
+	}
 	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), hasMetric) && mayWrite(j, state.FormatRerankedReuse) != nil {
 		for _, r := range s.GetReuse() {
 			r.Metric = nil // they keep the values of the earlier job's metric
@@ -163,6 +166,8 @@ func dropDockerSettings(e *journalv1.Entry) {
 		aws.Platform = ""
 	}
 }
+
+func isReread(r *journalv1.Reuse) bool { return r.GetReread() != nil }
 
 func hasMetric(r *journalv1.Reuse) bool { return len(r.GetMetric()) > 0 }
 

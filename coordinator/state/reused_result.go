@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -51,6 +52,28 @@ func copyDetails(j *Job, i uint64, from *Job, index uint64) {
 	if v, ok := src.checkpoints[at]; ok {
 		c.setCheckpoint(k, v)
 	}
+}
+
+// FormatReread adds reused results whose logs or files were read again.
+const FormatReread = 9
+
+// applyReread replaces parts of the result that task i has just been given.
+func applyReread(j *Job, i uint64, why reason, reread *journalv1.RereadResult) {
+	c, k, rec := j.writableRecord(i)
+	detail, _ := splitReusedDetail(why.detail)
+	if remark := reread.GetRemark(); remark != "" {
+		detail = strings.TrimPrefix(detail+remarkSeparator+remark, remarkSeparator)
+	}
+	rec.reason = j.internReason(why.status, detail)
+	c.setOutput(k, reread.GetOutput())
+	if reread.History == nil {
+		return
+	}
+	m := taskMetrics{stop: metricsOf(j, i).stop}
+	if len(reread.History) > 0 {
+		m.parts = []HistoryPart{{Held: reread.History}}
+	}
+	c.setTaskMetrics(k, m)
 }
 
 // ReusedTasks lists the tasks of a job that reuse a result, with the tasks that ran them.

@@ -83,6 +83,8 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 			return fmt.Errorf("reuse[%d]: %w: run %d+%d of %d", i, ErrInvalid, r.GetFirst(), r.GetCount(), size)
 		case r.GetCount() > from.Size, r.GetFromFirst() > from.Size-r.GetCount():
 			return fmt.Errorf("reuse[%d]: %w: run %d+%d of job %d with %d tasks", i, ErrInvalid, r.GetFromFirst(), r.GetCount(), from.ID, from.Size)
+		case r.GetReread() != nil && r.GetCount() != 1:
+			return fmt.Errorf("reuse[%d]: %w: one result for %d tasks", i, ErrInvalid, r.GetCount())
 		case len(r.GetMetric()) > 0 && uint64(len(r.GetMetric())) != r.GetCount():
 			return fmt.Errorf("reuse[%d]: %w: %d values of the metric for %d tasks", i, ErrInvalid, len(r.GetMetric()), r.GetCount())
 		}
@@ -166,6 +168,9 @@ func reuseResults(jobs *jobTable, j *Job, r *journalv1.Reuse, origins bool) {
 			j.points.reused[i] = rank
 		}
 		c.copyOutput(n, src, uint16(o&(chunkLen-1)))
+		if r.GetReread() != nil {
+			applyReread(j, i, why, r.GetReread())
+		}
 		v := math.NaN()
 		if len(r.GetMetric()) > 0 {
 			v = r.GetMetric()[o-r.GetFromFirst()]

@@ -84,6 +84,20 @@ func TestHistoriesAndEarlyStops(t *testing.T) {
 		}
 	}
 
+	// A result that was read again keeps its history, or has another, or none.
+	for n, want := range []string{"## cd", "new", ""} {
+		reread := &journalv1.RereadResult{Output: []byte(`{"a":1}`), Remark: "careful"}
+		if n > 0 {
+			reread.History = []byte(want)
+		}
+		submit(&journalv1.Reuse{FromJob: 2, Count: 1, Reread: reread})
+		wantHistory(s.LastJob(), want)
+		if c := s.Task(s.Job(s.LastJob()), 0); c.Output != `{"a":1}` || c.ReusedFrom != "1" || c.Attempts[len(c.Attempts)-1].Reason != "careful" || c.Stopped == nil {
+			t.Error(c)
+		}
+	}
+	wantHistory(2, "## cd")
+
 	apply(&journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: 1}}})
 	grant(3, 0, 1)
 	report(&volleyv1.LeaseReport{LeaseId: 3, Finished: []uint64{0, 1}, Outcome: []uint32{uint32(volleyv1.Outcome_OUTCOME_FAILED)}}, &volleyv1.HistoryUpdate{History: []byte("e"), Whole: true})

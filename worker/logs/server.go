@@ -39,6 +39,8 @@ type Source struct {
 	Archiver *Archiver
 	// MeasureSpace answers LogRequest.space; nil: that is refused.
 	MeasureSpace func(context.Context) (*volleyv1.PlaceSpace, error)
+	// Reread answers LogRequest.reread with its data; nil: that is refused.
+	Reread func(context.Context, *volleyv1.LogRequest) ([]byte, error)
 }
 
 // Server answers the log requests of one session.
@@ -194,6 +196,13 @@ func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([
 			return err
 		}
 		data, err := proto.Marshal(space)
+		if err != nil {
+			return err
+		}
+		return emit(data)
+	}
+	if r.GetReread() != nil && s.Reread != nil {
+		data, err := s.Reread(ctx, r)
 		if err != nil {
 			return err
 		}

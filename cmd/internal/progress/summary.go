@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -256,6 +257,11 @@ func missingMetricHint(r Report) string {
 	if name == "" || r.Job.Best != nil || len(r.Top) > 0 || r.Job.GetCounts().GetSucceeded() == 0 {
 		return ""
 	}
+	if slices.ContainsFunc(r.Remarks, func(g *volleyv1.FailureGroup) bool {
+		return strings.Contains(g.GetReason(), metrichistory.PatternNotApplied)
+	}) {
+		return "" // lines may well match, and the warning says why they were not read
+	}
 	key, err := json.Marshal(name)
 	if err != nil {
 		return "" // a string always encodes
@@ -269,6 +275,8 @@ func missingMetricHint(r Report) string {
 		text = fmt.Sprintf("no record has a number for %s in its row", name)
 	} else if r.Shared {
 		text = fmt.Sprintf(`no task reported %s: write {%s: …} to the file $VOLLEY_RESULTS_JSON (results.json is not read in a workdir that tasks share)`, name, key)
+	} else {
+		return r.Style.Yellow(render.Clean(text)) + "\n  " + r.Style.Yellow("or set metric.pattern to find it in what they print; TensorBoard, CSV and JSON-lines logs are read too")
 	}
 	return r.Style.Yellow(render.Clean(text))
 }

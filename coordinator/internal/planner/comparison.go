@@ -45,6 +45,9 @@ func (c *comparison) changesSince(job uint64) string {
 	return j.changes
 }
 
+// keepsAllResults reports whether the user wants no finished task to run again.
+func (c *comparison) keepsAllResults() bool { return c.keepDone || c.Spec.GetProvenance().GetAccept() }
+
 // sharesFilesWith reports whether the tasks of an earlier job may have written where those of the new one write.
 func (c *comparison) sharesFilesWith(j *earlierJob) bool {
 	earlier := j.Spec

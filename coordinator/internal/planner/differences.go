@@ -89,7 +89,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	if a, b := now.GetSpace().GetMap(), before.Spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !byRecord {
 		out = append(out, "the shards of the map changed "+since)
 	}
-	if a, b := now.GetMetric(), before.Spec.GetMetric(); a.GetPattern() != b.GetPattern() || a.GetPattern() != "" && a.GetName() != b.GetName() {
+	if reuse.HasOtherPattern(now, before.Spec) {
 		out = append(out, "metric.pattern or its name changed "+since)
 	}
 	if before.OtherStopRule && before.counts.GetStopped() > 0 {

@@ -12,6 +12,9 @@
 //
 // A result whose outputs are known to be gone is not reused. A store that does not answer proves nothing.
 //
+// A job with another metric or more outputs reuses results too: their logs and files are read again, through
+// [TaskReader]. A plan then waits for nodes, and a submit for the upload of those outputs.
+//
 // # Maps
 //
 // A map with Map.data is planned by record. It refers to the rows that it reuses, so that these outlive

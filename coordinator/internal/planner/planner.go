@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -41,6 +42,8 @@ type Planner struct {
 	// MaxPoints is maxReuse and MaxTaskGroups is maxTaskGroups. Tests lower them before the first plan.
 	MaxPoints     uint64
 	MaxTaskGroups int
+	// Tasks must be set before the first plan.
+	Tasks TaskReader
 
 	engine   request.Engine
 	points   *points.Cache
@@ -84,7 +87,8 @@ func (pl *Planner) AddReuse(ctx context.Context, op *journalv1.Submit, p *points
 	}
 	out.records = nil
 	freeMemoryIfLarge(points.DataOf(spec))
-	if err := recomputeReusedMetrics(ctx, pl.engine, pl.outputs, spec.GetMetric(), op.Reuse); err != nil {
+	unscored := slices.DeleteFunc(slices.Clone(op.Reuse), func(r *journalv1.Reuse) bool { return r.GetReread() != nil })
+	if err := recomputeReusedMetrics(ctx, pl.engine, pl.outputs, spec.GetMetric(), unscored); err != nil {
 		return err
 	}
 	if c := spec.GetCheckpoint(); c != nil {
@@ -110,10 +114,11 @@ func (pl *Planner) DropCachedPlan() { pl.last.clear() }
 func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, forSubmit bool) (*plan, error) {
 	select {
 	case pl.slots <- struct{}{}:
-		defer func() { <-pl.slots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	releaseSlot := sync.OnceFunc(func() { <-pl.slots })
+	defer releaseSlot()
 	out := &plan{response: &volleyv1.PlanJobResponse{Total: p.Size(), KnowsProvenance: state.MaxFormat() >= state.FormatProvenance}}
 	now := &comparison{Points: p, program: sharding.JobIdentity(p.Spec), use: sharding.PlaceUseOf(p.Spec), keepDone: keepDone}
 	if !forSubmit {
@@ -147,6 +152,10 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 	}
 	if points.DataOf(p.Spec) == nil {
 		err := pl.planPoints(ctx, out, now, jobs)
+		if err == nil {
+			releaseSlot() // other plans need not wait for nodes
+			err = rereadResults(ctx, pl, out, now, forSubmit)
+		}
 		noteOlderChanges(out.response, now, jobs)
 		noteChangedResources(out.response, p.Spec, jobs[0])
 		return out, err
@@ -290,6 +299,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		out.response.LiveJobId = request.FormatID(j.ID)
 		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && !j.verdict.MayYetDiffer && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
 			proto.Equal(j.Spec.GetResults(), now.Spec.GetResults()) && proto.Equal(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) &&
+			!reuse.HasOtherPattern(now.Spec, j.Spec) && !reuse.AddsOutputs(now.Spec, j.Spec) &&
 			proto.Equal(submittedSpace(j.Spec), submittedSpace(now.Spec))
 	}
 	return jobs, nil

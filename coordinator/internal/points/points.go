@@ -265,6 +265,17 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 	}
 }
 
+// OutputPaths returns those of a task, in a job that has outputs and is no map. It may be called concurrently.
+func (p *Points) OutputPaths(i uint64) (_ outputpaths.Paths, err error) {
+	v := outputpaths.Values{Job: "0", Index: i} // only `to` can name the job
+	if p.space != nil {
+		if v.Point, err = p.sweepPoint(i); err != nil {
+			return outputpaths.Paths{}, err
+		}
+	}
+	return p.outputs.Expand(v)
+}
+
 func shardParams(records sharding.Run) string {
 	return fmt.Sprintf(`{"first":%d,"count":%d}`, records.First, records.Count)
 }

@@ -279,6 +279,7 @@ func (j *Job) pairsTasks() bool {
 func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	rest := shallowCopy(spec)
 	rest.Inputs, rest.Workdir = nil, WorkdirAfterMove(spec, now)
+	adoptRereadSettings(rest, now)
 	return sharding.JobIdentity(rest)
 }
 

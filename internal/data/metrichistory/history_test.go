@@ -98,7 +98,8 @@ func TestScanner(t *testing.T) {
 		{`(?i)^Epoch (?P<step>\d+)|loss.*?(\d\.\d+)$`, "epoch 1 loss from inf to 0.5\nepoch 2 loss nan\n", "loss[1 2] [0.5 NaN]", ""},
 		{stepped, "0 loss=3\n5 loss=2\n5 loss=1 acc=90%\n", "loss[0 5] [3 1] acc[5] [90]", ""},
 		{stepped, "1 loss=3\n2 loss=2\n1 loss=1\n", "loss[1] [1]", "went back"},
-		{stepped, "0.5 loss=3\nx loss=2\n-1 loss=1\n", "", "whole number"},
+		{stepped, "0.5 loss=3\n1.0 loss=2\n1.5 loss=1\n", "loss[1 2 3] [3 2 1]", ""},
+		{stepped, "x loss=2\n-1 loss=1\n", "", "whole number"},
 	} {
 		p, err := CompilePattern(&volleyv1.Metric{Name: "loss", Pattern: tt.pattern})
 		if err != nil {

@@ -94,6 +94,9 @@ type Scanner struct {
 	NotNumber   string
 	AfterNumber bool
 
+	// hasFractions: a step was not whole, such as epoch 0.5, so values are numbered from there on.
+	hasFractions bool
+
 	hasNumber bool
 	step      string // the last that was printed, which may be on a line of its own
 	line      []byte // without its end so far; at most maxLine+1 bytes
@@ -162,9 +165,10 @@ func (s *Scanner) addGroups(groups []string) (err error) {
 		}
 	}
 	step := uint64(NoStep)
-	if s.step != "" {
-		v, _ := parseNumber(s.step)
-		if step, err = ToStep(v); err != nil {
+	printed, _ := parseNumber(s.step)
+	s.hasFractions = s.hasFractions || printed > math.Trunc(printed)
+	if s.step != "" && !s.hasFractions {
+		if step, err = ToStep(printed); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,8 @@ import (
 const (
 	PatternRemark = "metric.pattern: "
 	FilesRemark   = "metric files: "
+	// PatternNotApplied is for a reused result that keeps the values of an earlier pattern.
+	PatternNotApplied = PatternRemark + "its change is not applied: "
 )
 
 // PrintedResults returns the series whose last values are results, once the scanners of h have read a whole log.

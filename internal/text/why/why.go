@@ -82,6 +82,9 @@ const StoppedEarly = "Stopped early"
 // Revoked is the detail that a worker reports for a task that the coordinator stopped.
 const Revoked = "revoked by the coordinator"
 
+// ResumesForOutputs begins the reason of a plan whose finished tasks run again, from their checkpoints.
+const ResumesForOutputs = "the added outputs need a resume from the last checkpoint"
+
 // NeverCommitted is a remark in the detail of a rank whose checkpoint directory is discarded while its
 // job has no checkpoint.
 const NeverCommitted = "the ranks wrote files but never committed: they start over unless each calls `volley checkpoint commit --step N`"

@@ -48,6 +48,16 @@ func ListSoFar(root *os.Root, names []outputpaths.Name) (paths []string) {
 	return paths
 }
 
+// List returns the files that one output names now. A directory that cannot be opened has none.
+func List(dir *Dir, name outputpaths.Name) (_ map[string]fs.FileInfo, err error) {
+	f, paths := finder{skipMissing: true, files: map[string]fs.FileInfo{}, warn: func(string) {}}, dir.startPaths()
+	dir.Visit(func(root *os.Root) {
+		f.root = tree{root: root, paths: paths}
+		err = f.addName(name)
+	})
+	return f.files, err
+}
+
 func missingError(name string) error { return fmt.Errorf("the output %s is missing", name) }
 
 func (f *finder) addName(name outputpaths.Name) error {

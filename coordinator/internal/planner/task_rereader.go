@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/text/why"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const remarkSeparator = "; "
+
+var errInCheckpoint = errors.New(why.ResumesForOutputs)
+
+// taskRereader makes of one result what the new job would have recorded.
+type taskRereader struct {
+	planner   *Planner
+	now       *comparison
+	before    *volleyv1.JobSpec
+	reuse     *journalv1.Reuse
+	checkOnly bool
+
+	// task has the result, and origin has run for it.
+	task, origin state.TaskRef
+	attempts     []*volleyv1.Attempt
+	wasStopped   bool
+
+	files   []*volleyv1.OutputFile
+	values  *results.Object
+	series  []*volleyv1.MetricSeries
+	remarks []string
+
+	hasNewSeries bool
+}
+
+// load reads the recorded result, without the parts that are lost.
+func (t *taskRereader) load(ctx context.Context) error {
+	t.task = state.TaskRef{Job: t.reuse.GetFromJob(), Index: t.reuse.GetFromFirst()}
+	var reported []state.Reported
+	var history jobresults.HistorySource
+	err := t.planner.engine.View(ctx, func(st *state.State) {
+		if j := st.Job(t.task.Job); j != nil {
+			child := st.Task(j, t.task.Index)
+			t.attempts, t.wasStopped = child.GetAttempts(), child.GetStopped() != nil
+			t.origin, _ = producerOf(st, j, t.task.Index)
+			reported, _ = j.AppendReported(nil, sharding.Run{First: t.task.Index, Count: 1}, "")
+			history = jobresults.HistorySourceOf(st, j, t.task.Index, nil)
+		}
+	})
+	if len(t.attempts) == 0 {
+		return cmp.Or(err, status.Errorf(codes.Aborted, "job %d was removed or run again meanwhile: try again", t.task.Job))
+	}
+	blobs := t.planner.outputs.NewReader()
+	defer blobs.Close()
+	var output []byte
+	for _, r := range reported {
+		output = r.Output
+		if r.Stored.Length > 0 {
+			output, err = blobs.Read(ctx, r.Stored)
+		}
+	}
+	h, historyErr := history.Read(ctx, blobs, nil)
+	if err := cmp.Or(err, historyErr); err != nil && !errors.Is(err, blob.ErrNotFound) {
+		return err
+	}
+	if h != nil {
+		t.series = h.Series()
+	}
+	t.files, output = filelist.Cut(output)
+	values, _, _ := results.Parse(output) // a worker has written it, unless it is empty
+	t.values = cmp.Or(values, new(results.Object))
+	if reason := t.lastAttempt().GetReason(); reason != "" {
+		t.remarks = strings.Split(reason, remarkSeparator)
+	}
+	return nil
+}
+
+func (t *taskRereader) lastAttempt() *volleyv1.Attempt { return t.attempts[len(t.attempts)-1] }
+
+// reread enters the new result in the Reuse. After an error, which is for users, that has all that could be done.
+func (t *taskRereader) reread(ctx context.Context) error {
+	spec := t.now.Spec
+	var metricErr, outputsErr error
+	if reuse.HasOtherPattern(spec, t.before) || hasOtherMetricName(spec, t.before) {
+		metricErr = t.applyMetric(ctx)
+	}
+	if metricErr != nil {
+		t.addRemark(metrichistory.PatternNotApplied + metricErr.Error())
+	}
+	if reuse.AddsOutputs(spec, t.before) {
+		outputsErr = t.addOutputs(ctx)
+	}
+	if outputsErr != nil {
+		t.addRemark(filelist.NotAdded + outputsErr.Error())
+	}
+	result := &journalv1.RereadResult{Remark: strings.Join(t.remarks, remarkSeparator)}
+	if !needsReread(spec, t.before) && !t.hasNewSeries && result.Remark == t.lastAttempt().GetReason() {
+		return nil
+	}
+	if !t.values.Empty() {
+		result.Output = t.values.Append(nil)
+	}
+	if t.hasNewSeries {
+		result.History = append([]byte{}, metrichistory.Encode(t.series)...) // nil would keep the old one
+	}
+	all := metrichistory.History{Main: spec.GetMetric().GetName()}
+	all.Continue(t.series)
+	t.reuse.Reread, t.reuse.Metric = result, []float64{jobresults.ScoreOf(spec.GetMetric(), result.Output, all.MainSeries())}
+	result.Output = filelist.Prepend(t.files, result.Output)
+	return cmp.Or(metricErr, outputsErr)
+}
+
+func (t *taskRereader) addRemark(text string) {
+	if text != "" && !slices.Contains(t.remarks, text) {
+		t.remarks = append(t.remarks, strings.ReplaceAll(text, remarkSeparator, ", "))
+	}
+}
+
+// dropRemarks reports whether there was a remark with one of these beginnings.
+func (t *taskRereader) dropRemarks(beginnings ...string) bool {
+	before := len(t.remarks)
+	t.remarks = slices.DeleteFunc(t.remarks, func(remark string) bool {
+		return slices.ContainsFunc(beginnings, func(b string) bool { return strings.HasPrefix(remark, b) })
+	})
+	return len(t.remarks) < before
+}
+
+func (t *taskRereader) applyMetric(ctx context.Context) error {
+	metric, hasOtherPattern := t.now.Spec.GetMetric(), reuse.HasOtherPattern(t.now.Spec, t.before)
+	isStale := t.dropRemarks(metrichistory.PatternNotApplied)
+	t.dropRemarks(metrichistory.PatternRemark, metrichistory.FilesRemark, "stop needs the metric")
+	if hasOtherPattern {
+		if t.wasStopped && !t.now.keepsAllResults() {
+			return errors.New("the earlier values have stopped it early")
+		}
+		if err := t.applyPattern(ctx, isStale); err != nil {
+			return err
+		}
+	}
+	if metric == nil || metric.GetPattern() != "" || t.values.Has(metric.GetName()) {
+		return nil
+	}
+	t.readMetricFiles(ctx)
+	if hasOtherPattern && !t.values.Has(metric.GetName()) {
+		return fmt.Errorf("no file that is left has %s", metric.GetName())
+	}
+	return nil
+}
+
+// applyPattern replaces what the earlier pattern has found with what the new one finds. Values of results.json stay: they
+// are those that are not the end of a curve. isStale says that the values are of a still earlier pattern.
+func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
+	was, is := newLogScan(t.before.GetMetric()), newLogScan(t.now.Spec.GetMetric())
+	for _, attempt := range t.attempts {
+		isLast := attempt == t.lastAttempt()
+		if !isLast && t.before.GetCheckpoint() == nil {
+			continue // the next attempt began anew
+		}
+		for _, stream := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT} { // as on a worker
+			err := t.planner.Tasks.ReadLog(ctx, t.task, attempt.GetAttempt(), stream, io.MultiWriter(was.nextStream(), is.nextStream()))
+			if err != nil && isLast {
+				return fmt.Errorf("the log cannot be read: %w", err)
+			}
+			if err != nil {
+				t.addRemark(metrichistory.PatternRemark + "the log of an earlier attempt cannot be read, and its values are missing")
+			}
+		}
+		was.endAttempt()
+		is.endAttempt()
+	}
+	for _, s := range slices.Concat(was.history.Series(), t.series) {
+		v, isNumber, _ := t.values.Metric(s.Name)
+		if (was.finds(s.Name) || is.finds(s.Name)) && (!isNumber || v == s.Values[len(s.Values)-1]) {
+			t.values.Remove(s.Name)
+		}
+	}
+	if isStale {
+		t.values.Remove(t.before.GetMetric().GetName())
+	}
+	t.series = slices.DeleteFunc(t.series, func(s *volleyv1.MetricSeries) bool { return was.finds(s.Name) || is.finds(s.Name) })
+	t.series, t.hasNewSeries = append(is.history.Series(), t.series...), true
+	printed, remarks := metrichistory.PrintedResults(&is.history, is.lastScanners)
+	t.addLastValues(printed)
+	for _, remark := range remarks {
+		t.addRemark(remark)
+	}
+	return nil
+}
+
+func (t *taskRereader) addLastValues(series []*volleyv1.MetricSeries) {
+	for _, s := range series {
+		if !slices.Contains(t.values.Keys(), s.Name) {
+			t.values.SetNumber(s.Name, s.Values[len(s.Values)-1])
+		}
+	}
+}
+
+// readMetricFiles only remarks on a failure: a mistyped name must not run a sweep again.
+func (t *taskRereader) readMetricFiles(ctx context.Context) {
+	req := t.newRequest()
+	req.Metric = t.now.Spec.GetMetric()
+	found := metrichistory.History{Main: req.Metric.GetName()}
+	answer, err := t.planner.Tasks.ReadFiles(ctx, t.task, req)
+	if err := cmp.Or(err, found.Merge(answer.GetHistory())); err != nil {
+		t.addRemark(metrichistory.FilesRemark + "they are not read again: " + err.Error())
+		return
+	}
+	t.addRemark(answer.GetRemark())
+	if found.MainSeries() == nil {
+		if t.before.GetWorkdir() != "" || t.before.GetCheckpoint() != nil || len(t.files) > 0 {
+			t.addRemark(metrichistory.FilesRemark + "those in a workdir, a checkpoint or the outputs are read only in a new run, with --fresh")
+		}
+		return
+	}
+	added := slices.DeleteFunc(found.Series(), func(s *volleyv1.MetricSeries) bool { return t.values.Has(s.Name) })
+	t.series, t.hasNewSeries = append(t.series, added...), true
+	t.addLastValues(added)
+}
+
+func (t *taskRereader) newRequest() *volleyv1.RereadRequest {
+	last := t.lastAttempt()
+	return &volleyv1.RereadRequest{
+		CheckOnly: t.checkOnly, StartSubdir: sharding.StartSubdir(t.before), Workdir: reuse.WorkdirAfterMove(t.before, t.now.Spec),
+		EndedMs: last.GetStartedAt() + last.GetDurationUs()/1000,
+	}
+}
+
+func (t *taskRereader) addOutputs(ctx context.Context) error {
+	if spec := t.now.Spec; spec.GetWorkdir() != "" && spec.GetConcurrency() == 1 && t.now.earlier[t.task.Job].Size > 1 {
+		return errors.New("other tasks may have overwritten its files in the workdir") // in other jobs the names must differ
+	}
+	paths, err := t.now.OutputPaths(t.reuse.GetFirst())
+	if err != nil {
+		return err
+	}
+	req := t.newRequest()
+	var inCheckpoint []string
+	for i, name := range paths.Names {
+		if slices.Contains(t.before.GetOutputs().GetFiles(), t.now.Spec.GetOutputs().GetFiles()[i]) {
+			continue
+		}
+		if mayBeInCheckpoint(name.Path, t.before) {
+			inCheckpoint = append(inCheckpoint, name.Path)
+		}
+		// The earlier outputs have left the directory.
+		isKept := slices.ContainsFunc(t.files, func(f *volleyv1.OutputFile) bool { return mayOverlap(name.Path, f.GetName()) })
+		req.Outputs = append(req.Outputs, &volleyv1.RereadOutput{Path: name.Path, Glob: name.Glob, MayBeMissing: isKept || t.wasStopped})
+	}
+	answer, err := t.planner.Tasks.ReadFiles(ctx, t.task, req)
+	for _, name := range inCheckpoint { // the node keeps only some of those files, so a folder or a glob may be incomplete
+		if !slices.ContainsFunc(answer.GetFiles(), func(f *volleyv1.OutputFile) bool { return f.GetName() == name }) {
+			if addsOutputsBesideCheckpoint(t.now.Spec, t.before) {
+				return errors.New("only some of the added outputs can be in the last checkpoint")
+			}
+			return errInCheckpoint
+		}
+	}
+	if err != nil {
+		return err
+	}
+	files := slices.Concat(t.files, answer.GetFiles())
+	slices.SortStableFunc(files, func(a, b *volleyv1.OutputFile) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	files = slices.CompactFunc(files, func(a, b *volleyv1.OutputFile) bool { return a.GetName() == b.GetName() })
+	if len(files) > filelist.MaxFiles || len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
+		return errors.New("the result would have too many outputs")
+	}
+	t.files = files
+	t.dropRemarks("no output was kept")
+	if len(t.attempts) > 1 && t.before.GetCheckpoint() != nil {
+		t.addRemark("the added outputs are only those that its last attempt has left")
+	}
+	return nil
+}
+
+func mayBeInCheckpoint(output string, spec *volleyv1.JobSpec) bool {
+	c := spec.GetCheckpoint()
+	return c != nil && mayOverlap(path.Clean(output), path.Clean(cmp.Or(c.GetDir(), "checkpoint")))
+}
+
+// mayOverlap reports whether a glob can match a path, something in it, or a folder above it.
+func mayOverlap(glob, name string) bool {
+	patterns, elements := strings.Split(glob, "/"), strings.Split(name, "/")
+	for i := range min(len(patterns), len(elements)) {
+		if name == "." || patterns[i] == "**" {
+			break
+		}
+		if matches, _ := path.Match(patterns[i], elements[i]); !matches && patterns[i] != elements[i] {
+			return false
+		}
+	}
+	return true
+}
