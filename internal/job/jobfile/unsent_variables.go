@@ -49,8 +49,8 @@ var (
 // warnOfUnsentVariables names the submitter's variables that the job's code or its libraries seem to read, and
 // that tasks do not get. With a default in their place, a task would succeed with other settings than by hand.
 func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
-	// The Python package has its own warning for what the code of a function reads.
-	isFromPython := strings.Contains(texts[0].text, ".volley-function/")
+	// The Python package has its own warning for what the code of a function reads, and so has its launcher for Hydra.
+	isFromPython := strings.Contains(texts[0].text, ".volley-function/") || strings.Contains(texts[0].text, "/.launcher-")
 	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
 		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
 		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
