@@ -88,8 +88,10 @@ func jobsNamedByStoredWork(s *State) map[uint64]string {
 		for _, spec := range SpecAndSteps(stored) {
 			for _, name := range ReferencedJobs(spec) {
 				own := NameInProject(name, user, spec) // it may not have been recorded yet
-				own.Job, _, _, _ = ParseID(name)
-				for _, j := range []*Job{JobMeant(s, own), JobMeant(s, MeaningOfName(spec, name))} {
+				number, _, _, _ := ParseID(name)
+				recorded := MeaningOfName(spec, name)
+				own.Job = max(number, recorded.GetJob())
+				for _, j := range []*Job{JobMeant(s, own), JobMeant(s, recorded)} {
 					if j != nil { // max, since schedules come in no order
 						neededBy[j.ID] = max(neededBy[j.ID], fmt.Sprintf("%s %q", kind, stored.GetName()))
 					}
