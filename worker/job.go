@@ -17,6 +17,8 @@ type job struct {
 	limited bool // its tasks start with permits
 	warm    bool // its command is a warm program
 	metric  bool // its reports have the metric column
+	// replaced is the job that had this number before a restore, or nil. Its files are released with those of this one.
+	replaced *job
 
 	// Guarded by the state lock.
 	ready bool               // it is prepared, so its tasks can start

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
@@ -74,14 +76,21 @@ type scheduler struct {
 	replacingSupervisor bool
 }
 
-// addJobs records jobs and starts to prepare them. A spec is sent again after a reconnect, and never changes.
+// addJobs records jobs and starts to prepare them. A spec is sent again after a reconnect, and differs only after
+// a restore: a deferred job of the backup is completed anew, with the records and inputs of that time.
 func (sc *scheduler) addJobs(list []*volleyv1.WorkerJob) {
 	var added []*job
 	for _, m := range list {
-		if sc.jobs[m.GetJob()] == nil {
-			j := newJob(m)
-			sc.jobs[j.Number], added = j, append(added, j)
+		known := sc.jobs[m.GetJob()]
+		if known != nil {
+			if proto.Equal(known.Spec, m.GetSpec()) {
+				continue
+			}
+			sc.programs.dismissJob(known.Number)
 		}
+		j := newJob(m)
+		j.replaced = known
+		sc.jobs[j.Number], added = j, append(added, j)
 	}
 	sc.prepareJobs(added...)
 }
@@ -187,7 +196,7 @@ func (sc *scheduler) forgetJobs(numbers []uint64) {
 	}
 	forgotten := make(map[*executor.Job]*executor.Prepared, len(numbers))
 	for _, number := range numbers {
-		if j := sc.jobs[number]; j != nil {
+		for j := sc.jobs[number]; j != nil; j = j.replaced {
 			delete(sc.jobs, number)
 			sc.programs.dismissJob(number)
 			forgotten[j.Job] = j.prep
