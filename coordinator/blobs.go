@@ -28,6 +28,12 @@ const (
 )
 
 func collectBlobsLoop(ctx context.Context, eng *engine.Engine, blobs *api.BlobService, log *slog.Logger) {
+	select { // until it has read its journal, it could remove nothing
+	case <-eng.Leads():
+	case <-time.After(time.Minute): // a follower
+	case <-ctx.Done():
+		return
+	}
 	for {
 		n, err := collectBlobs(ctx, eng, blobs, time.Now())
 		switch {

@@ -324,9 +324,11 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 			c.Logger.Warn("the usage of tasks could not be saved", "error", err)
 		}
 	})
-	s.running.Go(func() { workerstore.CollectLoop(run, s.workerStore) })
+	s.running.Go(func() { afterRestoreGrace(run, c.DataDir, func() { workerstore.CollectLoop(run, s.workerStore) }) })
 	s.running.Go(func() { s.workerFiles.RemoveDeletedLoop(run) })
-	s.running.Go(func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
+	s.running.Go(func() {
+		afterRestoreGrace(run, c.DataDir, func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
+	})
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {
 			c.Logger.Warn("files of jobs could not all be verified", "error", err)

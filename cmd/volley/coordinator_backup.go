@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -93,6 +94,9 @@ func runRestore(stdout, stderr io.Writer, path, data, advertise string) error {
 	r := bufio.NewReaderSize(f, 256<<10) // the blobs after the journal are read from the same buffer
 	info, err := journal.RestoreAndAppend(filepath.Join(data, "journal"), id.Identity.Name, advertise, r, recordAfterRestore)
 	if err != nil {
+		return err
+	}
+	if err := coordinator.MarkRestored(data); err != nil {
 		return err
 	}
 	blobs, err := blob.Open(filepath.Join(data, "blobs"))

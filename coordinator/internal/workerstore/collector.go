@@ -55,7 +55,7 @@ func Collect(ctx context.Context, s *Store) error {
 type collector struct {
 	cluster string
 	needed  []uint64 // sorted
-	// Jobs after lastJob are new, or newer than the backup that the journal was restored from.
+	// Jobs after lastJob are new.
 	lastJob uint64
 }
 
