@@ -104,12 +104,17 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 	}
 	op := &journalv1.Purge{Delete: true}
 	contents := newJobContents()
+	var awaitedBy map[uint64]uint64
 	for _, id := range req.GetJobIds() {
 		var refused error
 		if err := request.ViewWholeJobFor(ctx, c.engine, request.ChangeJob, id, func(st *state.State, j *state.Job) {
 			parts := state.AppendJobWithParts(nil, st, j)
 			contents.addJobs(parts)
 			pinned := slices.IndexFunc(parts, func(part *state.Job) bool { return part.Pinned })
+			if awaitedBy == nil {
+				awaitedBy = state.JobsAwaitedBySteps(st)
+			}
+			awaited := slices.IndexFunc(parts, func(part *state.Job) bool { return awaitedBy[part.ID] != 0 })
 			switch {
 			case j.Pinned:
 				refused = status.Errorf(codes.FailedPrecondition, "job %d is pinned: `volley unpin %[1]d` lets it go", j.ID)
@@ -123,6 +128,8 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 				refused = status.Errorf(codes.FailedPrecondition, "job %s is a %s, and is deleted with that", j.IDString(), j.Name())
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
+			case awaited >= 0:
+				refused = status.Errorf(codes.FailedPrecondition, "a waiting step of flow %d needs job %d: see `volley show %[1]d`", awaitedBy[parts[awaited].ID], parts[awaited].ID)
 			case !st.Purgeable(j.ID):
 				refused = status.Errorf(codes.FailedPrecondition, "another job waits for job %s: see `volley show %s`", j.IDString(), j.IDString())
 			}

@@ -81,6 +81,32 @@ func UnfinishedFlows(s *State) (flows []*Job) {
 	return flows
 }
 
+// JobsAwaitedBySteps returns the jobs without which a step that has yet to start would fail, each with its flow.
+func JobsAwaitedBySteps(s *State) map[uint64]uint64 {
+	flowOf := map[uint64]uint64{}
+	for _, flow := range UnfinishedFlows(s) {
+		for i, step := range flow.FlowRun().GetSteps() {
+			if step.GetState() != volleyv1.StepState_STEP_STATE_WAITING {
+				continue
+			}
+			spec := flow.Spec.GetFlow().GetSteps()[i].GetSpec()
+			for _, name := range ReferencedJobs(spec) {
+				flowOf[fixedJobOf(spec, name)] = flow.ID
+			}
+		}
+	}
+	delete(flowOf, 0)
+	return flowOf
+}
+
+// fixedJobOf returns the one job that a name or number in a spec can mean; 0: it means the newest of several.
+func fixedJobOf(spec *volleyv1.JobSpec, name string) uint64 {
+	if number, _, _, ok := ParseID(name); ok {
+		return number
+	}
+	return MeaningOfName(spec, name).GetJob()
+}
+
 // jobsNamedByStoredWork implements State.JobsNamedByStoredWork.
 func jobsNamedByStoredWork(s *State) map[uint64]string {
 	neededBy := map[uint64]string{}
@@ -88,10 +114,8 @@ func jobsNamedByStoredWork(s *State) map[uint64]string {
 		for _, spec := range SpecAndSteps(stored) {
 			for _, name := range ReferencedJobs(spec) {
 				own := NameInProject(name, user, spec) // it may not have been recorded yet
-				number, _, _, _ := ParseID(name)
-				recorded := MeaningOfName(spec, name)
-				own.Job = max(number, recorded.GetJob())
-				for _, j := range []*Job{JobMeant(s, own), JobMeant(s, recorded)} {
+				own.Job = fixedJobOf(spec, name)
+				for _, j := range []*Job{JobMeant(s, own), JobMeant(s, MeaningOfName(spec, name))} {
 					if j != nil { // max, since schedules come in no order
 						neededBy[j.ID] = max(neededBy[j.ID], fmt.Sprintf("%s %q", kind, stored.GetName()))
 					}
