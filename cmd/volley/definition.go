@@ -103,6 +103,13 @@ func activeDefinition(ctx context.Context, a *app, id string) (d *volleyv1.Defin
 	notFound := &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no definition %q: `volley definition register` stores one", id)}
 	err = askExistingCoordinator(ctx, a, notFound, func(s *session) (err error) {
 		d, err = s.Definition(ctx, id)
+		if err != nil || id != d.GetName() {
+			return err
+		}
+		me, err := certifiedUser(ctx, s)
+		if me != nil && d.GetUser() != "" && d.GetUser() != me.GetName() {
+			fmt.Fprintln(a.err, render.Clean(fmt.Sprintf("definition %s is %s, which %s has registered", id, definition.ID(d), d.GetUser())))
+		}
 		return err
 	})
 	if err == nil && d.GetDeregisteredAt() != 0 {

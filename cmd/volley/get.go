@@ -70,7 +70,7 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	if err != nil {
 		return err
 	}
-	selection, err := selectOutputs(ctx, s, args, o)
+	selection, err := selectOutputs(ctx, a, s, args, o)
 	if err != nil {
 		return err
 	}
@@ -121,9 +121,9 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	return nil
 }
 
-func selectOutputs(ctx context.Context, s *session, args []string, o getOptions) (download.Selection, error) {
+func selectOutputs(ctx context.Context, a *app, s *session, args []string, o getOptions) (download.Selection, error) {
 	selection := download.Selection{Best: o.best, Names: args[1:], Folder: o.to}
-	ref, err := s.Resolve(ctx, args[0])
+	ref, err := resolveJob(ctx, s, a.err, args[0])
 	if err == nil {
 		selection.Job, err = s.Job(ctx, client.Ref{ID: ref.ID})
 	}

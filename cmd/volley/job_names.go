@@ -6,21 +6,66 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// resolveJob finds the job or task that an argument names, and says so if that is the name of another user's job.
+// resolveJob finds the job or task that an argument names, and says so if that is the name of another user's or
+// project's job.
 func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) (client.Ref, error) {
 	ref, other, err := resolveWithOwner(ctx, s, name)
 	if other != nil {
 		fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
+	} else if err == nil {
+		warnOfOtherProject(ctx, s, stderr, state.JobOfReference(name), ref.ID)
 	}
 	return ref, explainMissingStep(ctx, s, name, err)
+}
+
+// maxNamesakes is how many jobs of a name are searched for one of the current folder. Each costs its spec.
+const maxNamesakes = 20
+
+// warnOfOtherProject tells if a name means a job from another folder, although the current one has an older job of
+// that name. Errors are left to the command's own calls.
+func warnOfOtherProject(ctx context.Context, s *session, stderr io.Writer, name, id string) {
+	here, err := os.Getwd()
+	if err != nil || name == id {
+		return
+	}
+	var meant *volleyv1.JobDetail
+	searched := 0
+	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, PageSize: maxNamesakes}) {
+		if err != nil || searched == maxNamesakes {
+			return
+		}
+		searched++
+		if j.GetId() == id {
+			continue
+		}
+		if meant == nil {
+			meant, err = s.Job(ctx, client.Ref{ID: id})
+			if err != nil || isFromFolder(meant, here) {
+				return
+			}
+		}
+		other, err := s.Job(ctx, client.Ref{ID: j.GetId()})
+		if err == nil && j.GetUser() == meant.GetJob().GetUser() && isFromFolder(other, here) {
+			fmt.Fprintln(stderr, render.Clean(fmt.Sprintf("warning: %s is job %s, from the folder %s; that of this folder is job %s", name, id, meant.GetSpec().GetSubmitDir(), j.GetId())))
+			return
+		}
+	}
+}
+
+// isFromFolder reports whether a job was submitted in a folder, or above or below it.
+func isFromFolder(d *volleyv1.JobDetail, folder string) bool {
+	from := d.GetSpec().GetSubmitDir() + "/"
+	return strings.HasPrefix(from, folder+"/") || strings.HasPrefix(folder+"/", from)
 }
 
 // resolveWithOwner is Resolve. It also returns the job if it is another user's and was not given by its id.

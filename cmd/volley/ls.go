@@ -208,9 +208,16 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 			{Name: "TAGS", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return strings.Join(assignments(j.GetTags()), " ") }},
 			{Name: "PINNED", Sparse: true, Cell: func(j *volleyv1.Job) string { return pinnedCell(j.GetPinned()) }},
 			{Name: "BEST", Right: true, Wide: true, Sparse: true, Cell: bestCell},
-			{Name: "REASON", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return why.Plain(j.GetStatusReason()) }},
+			{Name: "REASON", Wide: true, Sparse: true, Cell: jobReasonCell},
 		},
 	}
+}
+
+func jobReasonCell(j *volleyv1.Job) string {
+	if j.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && j.GetStatusReason() == why.Exited {
+		return ""
+	}
+	return why.Plain(j.GetStatusReason())
 }
 
 // sizeCell is the number of tasks, or nodes × ranks per node for a multi-node job.

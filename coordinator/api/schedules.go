@@ -275,6 +275,9 @@ func accessToSchedule(st *state.State, who request.Caller, s *volleyv1.ScheduleS
 // describeSchedule completes a copy of a schedule with what needs a view.
 func describeSchedule(st *state.State, who request.Caller, s *volleyv1.ScheduleStatus) *volleyv1.ScheduleStatus {
 	s.Hidden, s.QueuedCount = accessToSchedule(st, who, s) == request.SeeJob, uint32(len(s.Queued))
+	if _, ok := st.Access().GroupsOfOwner(s.Submitter, time.Now().UnixMilli()); !ok {
+		s.TimetableError = "the certificate of its owner was revoked"
+	}
 	if s.Hidden {
 		s.Submitter = nil
 	}
