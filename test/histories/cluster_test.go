@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -145,8 +147,20 @@ func (c *cluster) startCoordinator(flags ...string) {
 	waittest.Until(c.t, "the coordinator", func() bool { _, err := c.tryRun(admin, "nodes"); return err == nil })
 }
 
+// checkpointDir is the store that has logs and checkpoints.
+func (c *cluster) checkpointDir() string {
+	if c.storesOutputs {
+		return c.path("store")
+	}
+	return c.path("coordinator", "objects")
+}
+
 func (c *cluster) startWorker(flags ...string) {
-	c.startServer("worker", append(flags, "--join", c.addr, "--name", "w", "--store", c.path("store"), "--cpus", "4",
+	store := "coordinator://"
+	if c.storesOutputs {
+		store = c.path("store")
+	}
+	c.startServer("worker", append(flags, "--join", c.addr, "--name", "w", "--store", store, "--cpus", "4",
 		"--notices", "none", "--peer", "off", "--task-user", "none")...)
 }
 
@@ -166,19 +180,48 @@ func (c *cluster) listJobs() []string {
 	return strings.Fields(c.mustRun(admin, "ls", "--limit", "0", "-o", "name"))
 }
 
-// filesWith returns the files of the servers and the store whose content matches.
-func (c *cluster) filesWith(matches func(content []byte) bool) (paths []string) {
-	files := os.DirFS(c.dir)
+// listFiles returns the files of the servers and the store, without the worker's copy of the program.
+func (c *cluster) listFiles() (paths []string) {
 	for _, top := range []string{"coordinator", "worker", "store"} {
-		c.must(fs.WalkDir(files, top, func(path string, entry fs.DirEntry, err error) error {
-			if err == nil && entry.Type().IsRegular() {
-				content, _ := fs.ReadFile(files, path) // files are being removed
-				if matches(content) {
-					paths = append(paths, path)
-				}
+		c.must(filepath.WalkDir(c.path(top), func(path string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.Type().IsRegular() && entry.Name() != "volley" { // folders are being removed
+				paths = append(paths, path)
 			}
 			return nil
 		}))
 	}
 	return paths
+}
+
+func (c *cluster) awaitNoFileWith(text string) {
+	c.t.Helper()
+	c.awaitNone("files with "+text, func() []string {
+		return slices.DeleteFunc(c.listFiles(), func(path string) bool {
+			content, _ := os.ReadFile(path)
+			return !bytes.Contains(content, []byte(text))
+		})
+	})
+}
+
+var (
+	uploadTime    = regexp.MustCompile(`/\d{13}-`)
+	forgottenTime = regexp.MustCompile(`"at":"\d{4}`)
+)
+
+// outlastGracePeriods restarts the servers with all files made years old: by their times, by the names of uploads,
+// and in the worker's list of forgotten jobs.
+func (c *cluster) outlastGracePeriods() {
+	c.stopServer("worker", syscall.SIGTERM)
+	c.stopServer("coordinator", syscall.SIGTERM)
+	longAgo := time.Now().AddDate(-2, 0, 0)
+	for _, path := range c.listFiles() {
+		if os.Chtimes(path, longAgo, longAgo) == nil && uploadTime.MatchString(path) {
+			c.must(os.Rename(path, uploadTime.ReplaceAllString(path, fmt.Sprintf("/%d-", longAgo.UnixMilli()))))
+		}
+	}
+	if list, err := os.ReadFile(c.path("worker", "forgotten.json")); err == nil {
+		c.writeFile(project{folder: "worker"}, "forgotten.json", forgottenTime.ReplaceAllString(string(list), `"at":"2020`))
+	}
+	c.startCoordinator()
+	c.startWorker()
 }

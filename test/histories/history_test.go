@@ -111,9 +111,16 @@ func (h *history) forgetJob(id string) {
 
 // deleteJob removes a job, whatever keeps it.
 func (h *history) deleteJob(j job) {
+	if h.findJob(j.id) == nil { // a flow that went with its training
+		return
+	}
 	if j.isPinned {
 		h.wantRefusal(j.project, "unpin", "rm", j.id)
 		h.mustRun(j.project, "unpin", j.id)
+	}
+	for _, flow := range h.jobsWhere(func(flow job) bool { return flow.isWaiting && flow.takes == j.id }) {
+		h.wantRefusal(j.project, "needs job "+j.id, "rm", j.id)
+		h.deleteJob(flow)
 	}
 	if j.isWaiting {
 		h.mustRun(j.project, "cancel", j.id)
@@ -182,7 +189,7 @@ func (h *history) trainWithInterruption() bool {
 	p, _ := pickOne(h, projects)
 	j := h.submitJob(h.writeJob(p, "train", strings.Replace(trainFile, "PAUSE", "exec sleep 600", 1)))
 	waittest.Until(h.t, "a checkpoint", func() bool {
-		out, _ := h.tryRun(p, "checkpoint", "ls", j.id, "--store", h.path("store"), "-o", "name")
+		out, _ := h.tryRun(p, "checkpoint", "ls", j.id, "--store", h.checkpointDir(), "-o", "name")
 		return out != ""
 	})
 	h.restartWorker()
@@ -260,22 +267,24 @@ func (h *history) approveFlow() bool {
 	}
 	h.mustRun(j.project, "event", "send", j.id, "approved")
 	j.isWaiting, h.findJob(j.id).isWaiting = false, false
-	if h.findJob(j.takes) != nil {
-		h.checkJob(j)
-		return true
-	}
-	h.wantRefusal(j.project, "job "+j.takes, "wait", j.id)
-	h.deleteJob(j)
+	h.checkJob(j)
 	return true
 }
 
+// removeJob also checks that all copies of its files go at once, unless a job or schedule still has them.
 func (h *history) removeJob() bool {
 	j, ok := pickOne(h, h.jobs)
-	if ok {
-		h.t.Logf("  job %s is deleted", j.id)
-		h.deleteJob(j)
+	if !ok {
+		return false
 	}
-	return ok
+	h.t.Logf("  job %s is deleted", j.id)
+	wasDeleted := h.deletedIDs[j.id]
+	h.deleteJob(j)
+	isShared := j.name == "score" || slices.ContainsFunc(h.jobs, func(other job) bool { return other.model == j.word })
+	if !isShared && !wasDeleted && !isLeftOut("free") {
+		h.awaitNoFileWith(fileMark + j.word)
+	}
+	return true
 }
 
 func (h *history) pinJob() bool {
@@ -343,7 +352,17 @@ func (h *history) changeGroups() bool {
 	if strings.Contains(said, "/score") != hasSchedule || strings.Count(said, "(release)") != len(flows) {
 		h.t.Errorf("revoke says %q; there are %d flows, and a schedule: %v", said, len(flows), hasSchedule)
 	}
+	if hasSchedule && !strings.Contains(h.mustRun(admin, "schedule", "ls"), "revoked") {
+		h.t.Error("the list of schedules does not tell of the revocation")
+	}
+	for _, flow := range flows { // their steps wait for the new token
+		h.mustRun(admin, "event", "send", flow.id, "approved")
+		h.findJob(flow.id).isWaiting = false
+	}
 	h.logIn(p.user, fmt.Sprint("group-", h.random.IntN(100)))
+	for _, flow := range flows {
+		h.checkJob(flow)
+	}
 	h.fireSchedules()
 	return true
 }
@@ -388,7 +407,11 @@ func (h *history) deleteEverything() {
 		h.mustRun(s.project, "schedule", "rm", "score")
 	}
 	h.awaitNone("jobs", h.listJobs)
-	h.awaitNone("files of deleted jobs", func() []string {
-		return h.filesWith(func(content []byte) bool { return bytes.Contains(content, []byte(fileMark)) })
-	})
+	// What has aged, or was lost in a restore, stays for hours or days. Unused blocks go with the next rm.
+	h.restartWorker()
+	h.outlastGracePeriods()
+	h.mustRun(admin, "checkpoint", "gc", "--store", h.checkpointDir())
+	h.trainModel()
+	h.removeJob()
+	h.awaitNoFileWith(fileMark)
 }

@@ -21,9 +21,11 @@ var (
 	seeds     = flag.Uint64("seeds", longtest.Size[uint64](2, 20), "how many histories are played")
 	rounds    = flag.Int("rounds", 2, "how often a history goes through all actions")
 	program   = flag.String("program", "", "the volley to test, instead of that of this tree")
-	without   = flag.String("without", "", "actions to leave out, with commas between them")
+	without   = flag.String("without", "", "actions to leave out, with commas between them; free: the check that rm frees space")
 	patience  = flag.Duration("patience", waittest.Patience, "how long a command or a clean-up may take")
 )
+
+func isLeftOut(name string) bool { return slices.Contains(strings.Split(*without, ","), name) }
 
 type action struct {
 	name     string
@@ -78,11 +80,13 @@ func playHistory(h *history) {
 		h.trainInProject(p)
 		h.createSchedule()
 	}
-	h.submitFlow()
+	if !isLeftOut("flow") {
+		h.submitFlow()
+	}
 	h.takeBackup()
 	var deck []action
 	for _, a := range actions {
-		if !slices.Contains(strings.Split(*without, ","), a.name) {
+		if !isLeftOut(a.name) {
 			deck = append(deck, slices.Repeat([]action{a}, a.perRound)...)
 		}
 	}
