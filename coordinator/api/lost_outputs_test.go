@@ -62,7 +62,10 @@ func TestTasksWithLostOutputsRunAgain(t *testing.T) {
 	runAfter(os.Rename(dir, dir+".away"), 3, "could be checked")
 	runAfter(os.Rename(dir+".away", dir), 3, "")
 	var key string
-	for o := range objects.List(c.Ctx, "files/") {
+	for o, err := range objects.List(c.Ctx, "files/") {
+		if err != nil {
+			t.Fatal(err)
+		}
 		key = o.Key
 	}
 	runAfter(objects.Delete(c.Ctx, key), 2, "the outputs of 1 of them are lost")
