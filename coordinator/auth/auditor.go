@@ -5,9 +5,11 @@ package auth
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/audit"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -25,6 +28,8 @@ type Auditor struct {
 	audit *audit.Log // nil if there is none
 	log   *slog.Logger
 	now   func() time.Time
+	// engine is nil if there is no journal to probe.
+	engine Engine
 }
 
 // GuardUnary refuses a change that could not be audited. It goes after the forwarding
@@ -55,6 +60,10 @@ func (a *Auditor) checkAuditable(ctx context.Context, method string) error {
 		return nil
 	}
 	if err := a.audit.Ready(); err != nil {
+		if errors.Is(err, syscall.EIO) && a.engine != nil {
+			// An idle leader writes nothing else. If its disk has failed, this empty entry ends it, and another one leads.
+			_, _ = a.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{}}})
+		}
 		return status.Errorf(codes.Unavailable, "the change is refused because it could not be recorded in the audit log: %v; check the disk of this coordinator's data directory", err)
 	}
 	return nil

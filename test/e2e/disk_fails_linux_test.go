@@ -122,3 +122,23 @@ func TestFailingDisk(t *testing.T) {
 		c.sound(name)
 	}
 }
+
+// TestFailingDiskOfIdleLeader has the audit log meet the failure first, after which no change reaches the journal.
+func TestFailingDiskOfIdleLeader(t *testing.T) {
+	t.Parallel()
+	c := newThree(t.Context(), t, nil, nil)
+	bad := c.leader(3)
+	c.inject(bad, "error=EIO")
+	c.until(bad+" ends", func() bool {
+		c.cli("limit", "delete", "missing") // audited, but not journaled
+		select {
+		case <-c.running[bad].done:
+			return true
+		default:
+			return false
+		}
+	})
+	if out, code := c.cli("submit", "--", "true"); code != 0 {
+		t.Errorf("a submit to the other two: exit %d: %s", code, out)
+	}
+}
