@@ -233,7 +233,7 @@ func TestResultsFileAndWorkDirectory(t *testing.T) {
 		}
 	}
 	// The same attempt again does not find what was left.
-	lease := x.grant(&volleyv1.JobSpec{}, 1, 2)
+	lease := x.grant(spec, 1, 2)
 	x.s.collect(x.led, true, "results", func() bool { return x.led.finished(lease) == 2 })
 	if got := x.workDirs(); len(got) != 2 || !strings.HasSuffix(got[1], "1.1.2") {
 		t.Errorf("work directories after the second run: %v", got)
