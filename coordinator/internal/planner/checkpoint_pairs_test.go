@@ -15,7 +15,7 @@ import (
 // gridOfLetters returns the points of "a=12 b=3", in which each character is a value.
 func gridOfLetters(t *testing.T, text string) *points.Points {
 	t.Helper()
-	sweep := &volleyv1.Sweep{}
+	sweep := &volleyv1.Sweep{Sampler: volleyv1.Sampler_SAMPLER_GRID}
 	for axis := range strings.FieldsSeq(text) {
 		choices := &volleyv1.Choices{}
 		for _, c := range axis[2:] {
