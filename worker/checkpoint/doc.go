@@ -37,6 +37,8 @@
 // Regular files, folders and symbolic links, with permissions and modification times. A file that
 // changes while it is read is read again; one that keeps changing is an error (ErrNeverQuiet).
 //
+// A directory may also hold the files of a project, or the folders of ranks: see [Exclusions].
+//
 // # Complete saves
 //
 // A program that does not ask for checkpoints saves in bursts: it changes some files in quick

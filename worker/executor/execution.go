@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/taskfile"
+	"github.com/volley-batch/volley/worker/workdir"
 )
 
 // execution is one run of a process: for a whole task, or for a part of its records.
@@ -67,6 +68,15 @@ func (c *execution) noteMove(to string) {
 		if rest, ok := strings.CutPrefix(*path, from); ok {
 			*path = to + rest
 		}
+	}
+}
+
+// followToStablePath gives an adopted execution the paths at which its process runs.
+func (c *execution) followToStablePath() {
+	stable := workdir.StablePathOf(c.attemptDir)
+	if stable != "" {
+		c.homeDir = c.attemptDir
+		c.noteMove(stable)
 	}
 }
 

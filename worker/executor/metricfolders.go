@@ -29,7 +29,7 @@ func prepareMetricFiles(s *Slot, c *execution) {
 	}
 	c.metricFiles = metricfiles.NewReader(t.Spec.GetMetric().GetName(), folders...)
 	hasResumed := s.saver != nil && !s.saver.BeganEmpty()
-	mayHoldFiles := !c.ownDir || len(folders) > 1 || t.Attempt > 1
+	mayHoldFiles := !c.ownDir || len(folders) > 1 || t.Attempt > 1 || s.saver != nil
 	if hasResumed || mayHoldFiles && !t.Metrics.HasReportedItself(t.Spec) {
 		c.metricFiles.NoteEarlierFiles(hasResumed && t.Spec.GetCheckpoint().GetFrom() == "")
 	}
@@ -39,6 +39,7 @@ func prepareMetricFiles(s *Slot, c *execution) {
 func metricFilesOfAdopted(p *Processes, t *Task, x *Adopted) *metricfiles.Reader {
 	spec := t.Spec
 	c := execution{task: t, index: x.index, dir: x.dir, attemptDir: taskfile.AttemptDir(p.work, x.dir), ownDir: x.ownDir, socket: x.socket}
+	c.followToStablePath()
 	if sweep := sharding.SweepOf(spec); spec.GetMetric() != nil && sweep != nil && len(ownPathTemplates(spec)) > 0 {
 		if space, err := sharding.NewSpace(sweep); err == nil {
 			_ = decodeSweepPoint(space, &c, &c.parameters) // without them, fewer files count as its own

@@ -1185,7 +1185,8 @@ func (s *Slot) enterStablePath(ctx context.Context, c *execution, earlier string
 		for ctx.Err() == nil && workdir.IsUsedBySameTask(stable, home) {
 			_ = clock.Sleep(ctx, 50*time.Millisecond)
 		}
-		if err = s.workdir.MoveToStablePath(home, stable); err != nil {
+		err = s.workdir.MoveToStablePath(home, stable)
+		if err != nil {
 			continue
 		}
 		c.homeDir = home
@@ -1423,10 +1424,7 @@ func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
-	if stable := workdir.StablePathOf(s.current.attemptDir); stable != "" {
-		s.current.homeDir = s.current.attemptDir
-		s.current.noteMove(stable)
-	}
+	s.current.followToStablePath()
 	s.current.hasShellFile = t.Spec.GetRun() != ""
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {
