@@ -156,7 +156,7 @@ var credentialFolders = []string{".ssh", ".aws", ".azure", ".kube", ".docker", "
 // secretNames are patterns for the names of files with credentials, in lower case.
 var secretNames = []string{
 	"*.env", ".envrc", "*netrc", ".npmrc", ".pypirc", ".pgpass", ".htpasswd", "*.pem", "*.key", "*.p12", "*.pfx", "*.jks", "*.tfvars", "*.tfstate", "id_rsa*", "id_ed25519*", "kaggle.json", "kubeconfig",
-	"*secret*", "*credential*", "*password*", "*api[-_]key*", "*apikey*", "*service[-_]account*", "token", "token.*", "*[-_.]token", "*[-_]token.*",
+	"*secret*", "*credential*", "*password*", "*api?key*", "*apikey*", "*service?account*", "token", "token.*", "*[^a-z]token", "*[^a-z]token.*",
 }
 
 // hasSecretName reports whether a relative path is named like a file with credentials.
