@@ -26,7 +26,7 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
 	}
 	facts.Started, facts.Stopped = timesOf(j)
-	facts.Reads = state.ReadsOf(j)
+	facts.Reads, facts.IsLive = state.ReadsOf(j), j.Live()
 	recorded := j.Spec.GetProvenance().GetUpstream()
 	for _, d := range j.Depends() {
 		if d.GetJob() == 0 {

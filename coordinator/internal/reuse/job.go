@@ -33,6 +33,8 @@ type Job struct {
 	// Dependents are the jobs that depend on it, directly or not. What they write came after its results,
 	// and is no more its input than what it writes itself.
 	Dependents []*Job
+	// IsLive says that it has neither ended nor been cancelled.
+	IsLive bool
 	// Reads are the records of what its results come from, for reads.MergeAll.
 	Reads []*volleyv1.Reads
 	// Steps is the same for all jobs of one comparison.

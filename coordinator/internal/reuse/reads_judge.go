@@ -167,7 +167,7 @@ func (r *readsJudge) compareExtraFiles(v *Verdict) {
 		switch {
 		case r.showsUse(name) || isUnobserved || isMarker:
 			v.Changes = append(v.Changes, fmt.Sprintf("%s %s since job %d", name, what, r.job.ID))
-		case r.job.Stopped == Never && mayMatter && !v.MayYetDiffer:
+		case r.job.IsLive && mayMatter && !v.MayYetDiffer:
 			v.MayYetDiffer = true
 			v.Hints = append(v.Hints, fmt.Sprintf("%s %s since job %d, whose unfinished tasks may yet read it", name, what, r.job.ID))
 		}

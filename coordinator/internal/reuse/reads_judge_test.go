@@ -74,7 +74,7 @@ func TestInputsCountByTheirUse(t *testing.T) {
 func TestRunningJobMayYetReadAnExtraFile(t *testing.T) {
 	t.Parallel()
 	was := tracked("plugin.py", "1", extra, 0, nil)
-	was.Stopped = Never
+	was.Stopped, was.IsLive = Never, true
 	v := Compare(tracked("plugin.py", "2", extra, 0, nil), []*Job{was})[0]
 	if !v.Same || !v.MayYetDiffer {
 		t.Errorf("%+v", v)
