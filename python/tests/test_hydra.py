@@ -99,7 +99,21 @@ def test_run_is_a_script_that_can_start_itself_again(start, monkeypatch):
     monkeypatch.setenv("FROM_SHELL", "given")
     Path("ranks.py").write_text(RANKS)
     command = [sys.executable, *start, "--own", "-cn", "other", "-m", "hydra/launcher=volley", "hydra.sweep.dir=out", "color=BLUE"]
-    ended = subprocess.run(command, capture_output=True, text=True)
+    ended = subprocess.run([*command, "hydra.launcher.script=true"], capture_output=True, text=True)
     assert (ended.returncode, ended.stderr) == (0, "")
     assert Path("out/0/seen").read_text() == "True here given 0\n" * 2
     assert Path("ends").read_text() == "after\n" * 2  # the launch and the second rank
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells which variables a script has set")
+def test_top_of_script_runs_once_and_sets_variables_for_the_config():
+    Path("once.py").write_text("""
+import os, hydra
+os.mkdir("fresh")
+os.environ["ROOT"] = "fresh"
+hydra.main(version_base="1.3")(lambda config: os.mkdir(config.root + "/seen"))()
+""")
+    command = [sys.executable, "once.py", "-m", "hydra/launcher=volley", "+root=${oc.env:ROOT}"]
+    ended = subprocess.run(command, capture_output=True, text=True)
+    assert (ended.returncode, ended.stderr) == (0, "")
+    assert Path("fresh/seen").exists()

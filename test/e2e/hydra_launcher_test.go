@@ -60,8 +60,9 @@ func TestHydraLauncherWithLightningDDP(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for file, want := range map[string]string{"out/0/rank0": "0.5", "out/0/rank1": "0.5", "out/1/rank0": "4.0", "out/1/rank1": "4.0"} {
-		if got := strings.Join(f.lines(file), ""); got != want {
-			t.Errorf("%s has the weight %q, want %s", file, got, want)
+		got, err := os.ReadFile(filepath.Join(f.dir, file))
+		if string(got) != want+"\n" {
+			t.Errorf("%s has the weight %q (%v), want %s", file, got, err, want)
 		}
 	}
 }

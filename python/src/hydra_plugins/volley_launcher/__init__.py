@@ -23,8 +23,8 @@ class VolleyLauncherConf:
     pool: str | None = None
     # Further keys of the job file.
     job: dict[str, Any] = field(default_factory=dict)
-    # False: a run gets the pickled task function, and the code above the call of main() runs only at the launch.
-    script: bool = True
+    # True: each run starts the script again, instead of getting its pickled task function.
+    script: bool = False
 
 
 ConfigStore.instance().store(group="hydra/launcher", name="volley", node=VolleyLauncherConf, provider="volley")

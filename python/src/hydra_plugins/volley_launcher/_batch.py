@@ -70,8 +70,8 @@ def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
         number: (to_single_run_argv([*launcher.config.hydra.overrides.hydra, *runs[number]], number), dumps(config, classes))
         for number, config in configs.items()
     }
+    job = launcher.settings.job
     if script:
-        job = launcher.settings.job
         given = {**job, "env": [job.get("env"), *script.environment, *list_own_variables()]}
         warn_of_environment(text + Path(script.file).read_text(errors="replace"), [*targets, *parse_source(script.file).imported], given)
         return pickle.dumps(run_script) + pickle.dumps((script, name_function(launcher.task_function), dumps(context, classes), pickled))
@@ -79,8 +79,10 @@ def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
     names = {name: main[name] for name in ("__file__", *re.findall(r"\b__main__\.(\w+)", text)) if name in main}
     survey.digest((launcher.task_function, names))
     modules = survey.modules.union(targets)
-    warn_of_environment(text + survey.program(), modules, launcher.settings.job)
-    parts = context, launcher.task_function, Singleton.get_state(), names, pickled
+    # The script's top does not run in a task, but may have set variables for its config.
+    variables = {name: os.environ[name] for name in list_own_variables().intersection(re.findall(r"oc\.env:\s*(\w+)", text))}
+    warn_of_environment(text + survey.program(), modules, {**job, "env": [job.get("env"), *variables]})
+    parts = context, launcher.task_function, Singleton.get_state(), names, variables, pickled
     return pickle.dumps(run_task) + dumps(attach_settings(parts, find_settings(modules, survey.variables)))
 
 

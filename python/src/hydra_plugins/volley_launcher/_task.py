@@ -49,7 +49,8 @@ def run_script(file: BinaryIO, number: int) -> str:
 def run_task(file: BinaryIO, number: int) -> int:
     """Run a pickled task function."""
     with file:
-        context, function, singletons, names, runs = TaskUnpickler(file.read()).load()
+        context, function, singletons, names, variables, runs = TaskUnpickler(file.read()).load()
+    os.environ.update(variables | os.environ)
     vars(sys.modules["__main__"]).update(names)
     Singleton.set_state(singletons)
     return _run_job(Path(file.name), number, runs[number], context, function, {})
