@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -318,7 +319,7 @@ func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []strin
 
 // failureHint suggests a change to the job, based on the output of its first failed tasks.
 func failureHint(ctx context.Context, getenv func(string) string, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
-	const groups, tail = 3, 4 << 10
+	const groups, tail = 3, failure.TailBytes
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the hint is optional
 	defer cancel()
 	for _, g := range failures[:min(len(failures), groups)] {

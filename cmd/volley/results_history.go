@@ -38,7 +38,7 @@ func historyRows(ctx context.Context, a *app, s *session, req *volleyv1.ListResu
 			}
 		}
 		if count == 0 && len(req.GetStates()) == 0 {
-			fmt.Fprintf(a.err, `no task of job %s has a history: set metric.pattern, or write {"metrics": {…}, "step": N} to VOLLEY_SOCKET`+"\n", req.GetJobId())
+			fmt.Fprintf(a.err, `no task of job %s has a history: set metric.name to a metric of its log files, set metric.pattern, or write {"metrics": {…}, "step": N} to VOLLEY_SOCKET`+"\n", req.GetJobId())
 		}
 	}
 }
