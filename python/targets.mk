@@ -45,9 +45,13 @@ test-python-futures: .bin/host/volley ## Run CPython's tests of concurrent.futur
 # The folders whose Python is checked. Add each new one.
 CHECKED_PYTHON := bench/functions bench/pools bench/tables examples/paper test/browser worker/internal/taskreads
 
+# These too, but one by one: their modules have equal names.
+CHECKED_ALONE := examples/finetune examples/lightning
+
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
 	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt,$(WITHOUT_PIP))
-	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) python
+	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) $(CHECKED_ALONE) python
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
+	for example in $(CHECKED_ALONE); do .bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $$example || exit; done
