@@ -776,6 +776,9 @@ func (sc *scheduler) readsOf(lease, index uint64) *volleyv1.Reads {
 	for _, s := range sc.slots {
 		if s.lease != nil && s.task.Lease == lease && s.task.Index == index {
 			collect = s.task.ReadsSoFar()
+			if s.rescue != nil { // the record of its last checkpoint stands, or an edit of any file would discard them all
+				collect = func() *volleyv1.Reads { return &volleyv1.Reads{} }
+			}
 		}
 	}
 	sc.mu.Unlock()

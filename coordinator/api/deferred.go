@@ -105,13 +105,13 @@ func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	return work
 }
 
-// hasSameExtraFiles reports whether no file but a document has changed among those that a waiting job may yet read.
+// hasSameExtraFiles reports whether no file but a README has changed among those that a waiting job may yet read.
 func hasSameExtraFiles(waiting, now *volleyv1.JobSpec) bool {
 	digests := map[string][]byte{}
 	for _, in := range now.GetInputs() {
 		digests[in.GetPath()] = in.GetDigest()
 	}
 	return !slices.ContainsFunc(waiting.GetInputs(), func(in *volleyv1.Input) bool {
-		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && !reads.IsDocument(in.GetPath()) && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
+		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && !reads.DescribesProject(in.GetPath()) && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
 	})
 }

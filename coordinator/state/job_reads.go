@@ -30,6 +30,7 @@ func DropReads(r *journalv1.WorkerReport) {
 func recordReads(jobs *jobTable, j *Job, lr *volleyv1.LeaseReport) {
 	more := lr.GetReads()
 	switch {
+	case j.reads == nil && len(more.GetPaths()) == 0 && more.GetGaps() == 0: // no process was observed
 	case more != nil && j.reads == nil && hasOwnResults(j): // an older worker has run those
 		j.reads = reads.Merge(reads.Unknown(), more)
 	case more != nil:

@@ -21,6 +21,10 @@ func TestReadsBesideOlderWorkers(t *testing.T) {
 		apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: hello}}})
 		apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 2, Array: true, Spec: spec}}})
 		apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "n", Job: 1, Attempt: 1, Parallel: 2, Runs: []uint64{0, 2}}}})
+		recordReads(nil, s.Job(1), &volleyv1.LeaseReport{Saved: []uint64{0, 1}, Reads: &volleyv1.Reads{}})
+		if s.Job(1).reads != nil {
+			t.Fatal("a rescued checkpoint has begun a record without gaps")
+		}
 		observed := 0
 		for i, file := range files {
 			lr := &volleyv1.LeaseReport{LeaseId: 1, Finished: []uint64{uint64(i), 1}}

@@ -160,8 +160,8 @@ func (r *readsJudge) compareExtraFiles(v *Verdict) {
 		} else if was == nil {
 			what = "is a new input"
 		}
-		mayMatter := was != nil && !reads.IsDocument(name)
-		isUnobserved := r.record.GetGaps()&reads.OpensUnknown != 0 && (mayMatter || was != nil && r.job.HasResults)
+		mayMatter := was != nil && !reads.DescribesProject(name)
+		isUnobserved := r.record.GetGaps()&reads.OpensUnknown != 0 && mayMatter
 		// An empty file is there to be tested for, and only Python tells of such a test.
 		isMarker := r.record.GetGaps()&reads.LookupsUnknown != 0 && (is == nil || was == nil) && cmp.Or(is, was).GetSize() == 0 && !strings.HasPrefix(filepath.Base(name), ".git")
 		switch {

@@ -44,7 +44,8 @@ func TestInputsCountByTheirUse(t *testing.T) {
 		counts string
 	}{
 		{"README.md", extra, reads.LookupsUnknown, nil, ""},
-		{"README.md", extra, reads.OpensUnknown, nil, "er"},
+		{"README.md", extra, reads.OpensUnknown, nil, ""},
+		{"prompt.md", extra, reads.OpensUnknown, nil, "er"},
 		{"README.md", incidental, 0, nil, ""},
 		{"README.md", incidental, reads.LookupsUnknown, uses{".": reads.Searched}, "ar"},
 		{"README.md", named, 0, nil, "ear"},

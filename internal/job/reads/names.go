@@ -11,9 +11,12 @@ import (
 )
 
 // IsDocument reports whether a file is named like one that is meant for people.
-func IsDocument(name string) bool {
+func IsDocument(name string) bool { return hasExtension(name, ".md", ".rst") || DescribesProject(name) }
+
+// DescribesProject reports whether a file is a README or the like. Other documents may be prompts or data.
+func DescribesProject(name string) bool {
 	stem, _, _ := strings.Cut(strings.ToLower(path.Base(name)), ".")
-	return hasExtension(name, ".md", ".rst") || stem == "readme" || stem == "license"
+	return slices.Contains([]string{"readme", "license", "changelog"}, stem) && hasExtension(name, "", ".md", ".rst", ".txt")
 }
 
 // IsSourceText reports whether a file is a document, a script or a configuration. In a Python process, it is Python
