@@ -76,7 +76,7 @@ func (w *workspace) start(line string) *exec.Cmd {
 	cmd.Stdout = cmd.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	w.must(cmd.Start())
-	w.t.Cleanup(func() { _ = cmd.Wait() }) // the test may have waited already
+	w.t.Cleanup(func() { _, _ = cmd.Cancel(), cmd.Wait() }) // the test may have stopped it already
 	return cmd
 }
 
