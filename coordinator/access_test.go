@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/audit"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/waittest"
@@ -51,6 +52,7 @@ func newGuarded(t *testing.T, change ...func(*Config)) *guarded {
 		}
 	}
 	g.startAll()
+	waittest.Until(t, "the newest format", func() bool { return g.server(g.leader()).engine.Writes(state.FormatNamedJobs) })
 	return g
 }
 
