@@ -33,6 +33,9 @@ type curve struct {
 	count      uint64
 	last       rowLabels
 	isMain     bool
+	// firstStep and lastStep are as in the file; NaN: none was read. hasRestarted says that they have gone back to the first.
+	firstStep, lastStep float64
+	hasRestarted        bool
 }
 
 // curves collects the values of one file.
@@ -46,6 +49,10 @@ type curves struct {
 	byKey map[curveKey]*curve
 
 	hasMain, hasSteps, isDamaged bool
+	// mayBeDocument is for a .json file. isFallback says that it may be a summary, so that other logs are preferred.
+	mayBeDocument, isFallback bool
+	// hasNonNumber says that a value of the job's metric has digits, but could not be read.
+	hasNonNumber bool
 	// isMuted drops the values, which are those of an earlier run.
 	isMuted bool
 	// stepsAreEpochs is for a log whose steps begin anew in each epoch, and stepsAreFractions for one that counts in parts
@@ -55,7 +62,7 @@ type curves struct {
 
 func newCurves(main, file string) *curves {
 	c := &curves{
-		main: main, byKey: map[curveKey]*curve{},
+		main: main, byKey: map[curveKey]*curve{}, mayBeDocument: strings.EqualFold(path.Ext(file), ".json"),
 		folder: path.Base(path.Dir(file)), stem: strings.TrimSuffix(path.Base(file), path.Ext(file)),
 	}
 	if formatOf(file) == eventsFormat {
@@ -94,6 +101,7 @@ func (c *curves) addRow(row []cell) {
 			key.name = labels.metric
 		}
 		if !cell.isNumber {
+			c.hasNonNumber = c.hasNonNumber || !c.isMuted && key.name == c.main && !math.IsNaN(labels.step) && strings.ContainsAny(cell.text, "0123456789")
 			continue
 		}
 		added := c.addValue(key, labels.step, cell.number)
@@ -121,6 +129,10 @@ func (c *curves) addValue(key curveKey, step, value float64) *curve {
 		c.stepsAreFractions, c.needsRereading = true, true
 	}
 	c.hasSteps = c.hasSteps || hasStep
+	if math.IsNaN(to.lastStep) {
+		to.firstStep = step
+	}
+	to.hasRestarted, to.lastStep = to.hasRestarted || step < to.lastStep && step <= to.firstStep, step
 	switch {
 	case !hasStep:
 		to.isNumbered = to.isNumbered || to.history.MainSeries() == nil
@@ -150,7 +162,7 @@ func (c *curves) curveOf(key curveKey) *curve {
 	}
 	added := &curve{
 		curveKey: curveKey{key.split, strings.ToValidUTF8(key.name, "?")}, isMain: isMain,
-		history: metrichistory.History{Main: c.main}, last: rowLabels{epoch: math.NaN()},
+		history: metrichistory.History{Main: c.main}, last: rowLabels{epoch: math.NaN()}, lastStep: math.NaN(),
 	}
 	c.list, c.byKey[key], c.hasMain = append(c.list, added), added, c.hasMain || isMain
 	return added
@@ -164,7 +176,7 @@ func (c *curves) rewind() {
 		clear(c.byKey)
 	}
 	for _, known := range c.list {
-		known.count, known.last.epoch = 0, math.NaN()
+		known.count, known.last.epoch, known.lastStep = 0, math.NaN(), math.NaN()
 	}
-	c.isDamaged, c.needsRereading = false, false
+	c.isDamaged, c.hasNonNumber, c.needsRereading = false, false, false
 }

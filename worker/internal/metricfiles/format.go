@@ -59,7 +59,7 @@ func (f format) newDecoder() decoder {
 	case csvFormat:
 		return &lineDecoder{decodeLine: new(csvDecoder).decodeLine}
 	case jsonLinesFormat:
-		return &lineDecoder{decodeLine: decodeJSONLine}
+		return newTextLogDecoder()
 	default:
 		return new(eventsDecoder)
 	}

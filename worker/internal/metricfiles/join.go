@@ -40,7 +40,11 @@ type joinedCurves struct {
 func joinCurves(files []*file) (j joinedCurves) {
 	var ofMain []source
 	byName := map[string][]source{}
+	hasLog := slices.ContainsFunc(files, func(f *file) bool { return f.hasMain && !f.isFallback && isLog(source{file: f}) })
 	for _, f := range files {
+		if f.isFallback && hasLog {
+			continue
+		}
 		for _, c := range f.list {
 			if c.isMain {
 				ofMain = append(ofMain, source{f, c})
@@ -68,7 +72,7 @@ func joinCurves(files []*file) (j joinedCurves) {
 	rest := slices.DeleteFunc(slices.Clone(names), likelyGoal.MatchString)
 	j.names = append(slices.DeleteFunc(names, func(name string) bool { return !likelyGoal.MatchString(name) }), rest...)
 	for _, name := range j.names {
-		sources := slices.DeleteFunc(others[name], func(s source) bool { return s.file.isGivenUp() || !s.file.hasMain && !isLog(s) })
+		sources := slices.DeleteFunc(others[name], func(s source) bool { return s.file.isGivenUp() || !s.file.hasMain && (s.file.isFallback || !isLog(s)) })
 		if len(sources) > 0 && len(j.series) < metrichistory.MaxMetrics {
 			series, _ := joinSources(name, sources)
 			j.series = append(j.series, series)
@@ -91,6 +95,9 @@ func (j *joinedCurves) setMain(sources []source) {
 	own := newest.curve.history.MainSeries()
 	if !isLog(newest) && len(own.Steps) > 1 {
 		j.doubt = fmt.Sprintf("%s is taken from %s, which has no column for the step or epoch", name, path.Base(newest.file.name))
+	}
+	if newest.curve.hasRestarted && !newest.file.isRestored {
+		j.doubt = fmt.Sprintf("the steps of %s begin again in %s, as for several folds, and only the last run is taken", name, newest.file.name)
 	}
 	for _, s := range sources {
 		other := s.curve.history.MainSeries()

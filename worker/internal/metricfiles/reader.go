@@ -228,6 +228,8 @@ func (r *Reader) describeProblem() string {
 		switch isState := f.format == trainerStateFormat; {
 		case f.isGivenUp() && (isState || f.hasSteps && !hasMain):
 			return fmt.Sprintf("%s is too large to be searched for %s, and the files have %s", f.name, r.metric, r.joined.listNames())
+		case f.hasNonNumber:
+			return fmt.Sprintf("%s has values of %s that are not plain numbers, and these are left out", f.name, r.metric)
 		case f.isDamaged && (f.hasMain || isState || len(r.joined.names) == 0 && f.format == eventsFormat):
 			return f.name + " is damaged, and some of its values are left out"
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // cell is one value in a row of a text log.
@@ -23,11 +25,18 @@ func newCell(name, text string) cell {
 	return c
 }
 
-// parseNumber also takes a printed tensor. Too large a number is infinite.
+// wrappedNumber matches how Python prints a tensor, a NumPy scalar or a list with one number.
+var wrappedNumber = lazyregexp.New(`^(?:(?:tensor|tf\.Tensor|[aA]rray|np\.\w+)\(\[*|\[+)([^\[\](), ]+)\]*(?:\)?$|, *\w+=)`)
+
+// parseNumber also takes a wrappedNumber, and 50% as 50. Too large a number is infinite.
 func parseNumber(text string) (float64, bool) {
-	if inner, ok := strings.CutPrefix(text, "tensor("); ok {
-		text = inner[:max(0, strings.IndexAny(inner, ",)"))]
+	if strings.ContainsAny(text, "([") {
+		match := wrappedNumber.FindStringSubmatch(text)
+		if match != nil {
+			text = match[1]
+		}
 	}
+	text = strings.TrimRight(text, " %")
 	if text == "-nan" {
 		return math.NaN(), true
 	}
