@@ -70,6 +70,16 @@ for reused in 0, 1:
 
 
 GUARDED = "def change(new):\n    global X\n    if new != X: X = new\n"
+CLOSURE = "def make(total):\n    def add(more):\n        nonlocal total\n        total += more\n    return add\n"
+TABLE = """
+class Column:
+    def __init__(self): self.dtype, self.values = int, [1]
+    def to_numpy(self): return self.values
+class DataFrame:
+    __module__ = "pandas"
+    def __init__(self): self.index, self.rate = Column(), Column()
+    def items(self): return [("rate", self.rate)]
+"""
 ON_FIRST_USE = "def load():\n    global X, done\n    if not done: X, done = 5, True\n"
 
 
@@ -84,6 +94,14 @@ ON_FIRST_USE = "def load():\n    global X, done\n    if not done: X, done = 5, T
         ("X, done = None, False\n" + ON_FIRST_USE + GUARDED, "change(10)", {"X"}, ""),
         ("import threading\nX = None\n" + GUARDED, "change(threading.Lock()); Y = 2", {"Y"}, "tuned.X"),
         ("import numpy\nX, Y = numpy.ones(2), numpy.ones(2)", "X[0] = 2", {"X"}, ""),
+        ("import numpy\nX, Y = numpy.ones((500, 500)).T, numpy.ones(250_000)", "X[-1, -1] = 2", {"X"}, ""),
+        ("import numpy\nX = numpy.ones(1_300_000)", "X[-1] = 2; Y = 2", {"Y"}, "tuned.X"),
+        (TABLE + "X, Y = DataFrame(), DataFrame()", "X.rate.values[0] = 2; Y.cache = 1", {"X"}, ""),
+        ("class Key: __str__ = None\nX = {Key(): 1}", "Y = 2", {"Y"}, ""),
+        ("def scale(): pass", "scale.factor = 2; Y = 2", {"Y"}, "tuned.scale"),
+        (CLOSURE + "change = make(1)", "change(2)", set(), "tuned.change"),
+        (CLOSURE + "change = make([1])", "change([2])", set(), "tuned.change"),
+        (CLOSURE + "change = None\nX = {'a': {'b': [1]}}\nchange = make(X['a']['b'])", "change([2])", {"X"}, ""),
         ("class Options: __slots__ = ['rate']\nX, Y = Options(), Options()", "X.rate = 2", {"X"}, ""),
     ],
 )

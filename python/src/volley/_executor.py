@@ -74,6 +74,7 @@ class Executor(concurrent.futures.Executor):
         uses = Uses(self._initializer)
         self._initializer_data = dumps(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
         self._initialized_modules = find_sources(uses.modules)  # calls leave these as the initializer has
+        self._compared_modules: set[str] = set()  # their large values are compared only for the first call
         self._needs = {"name": "executor", **needs, "reuse": False}
         target = list(Connection(["describe-target"]))
         self._is_warm = {"remote": False} in target and not any(needs.get(key) for key in _NEEDS_OF_OWN_JOB)
@@ -96,7 +97,9 @@ class Executor(concurrent.futures.Executor):
         try:
             bound = functools.partial(fn, *args, **kwargs)
             uses = Uses(bound)
-            call = attach_settings(bound, find_settings(uses.modules, uses.variables, self._initialized_modules), is_temporary=True)
+            settings = find_settings(uses.modules, uses.variables, self._initialized_modules, uses.modules <= self._compared_modules)
+            self._compared_modules |= uses.modules
+            call = attach_settings(bound, settings, is_temporary=True)
             calls.append(_Call(future, dumps(call), None if self._is_warm else self._survey_call(call)))
         except Exception as error:
             future.set_exception(error)

@@ -14,7 +14,19 @@ from types import ModuleType
 from typing import Any
 
 from ._pickling import dumps
-from ._snapshots import SCALARS, Absent, Place, WatchingLoader, changed_before_imports, find_changes, get_members, reloads, snapshots
+from ._snapshots import (
+    SCALARS,
+    Absent,
+    Place,
+    WatchingLoader,
+    changed_before_imports,
+    find_changes,
+    get_changed_size,
+    get_members,
+    is_inside_function,
+    reloads,
+    snapshots,
+)
 from ._sources import Source, find_early_changes, find_sources
 
 _MAX_MODULE_BYTES = 10_000_000
@@ -31,7 +43,9 @@ class _Deferred(functools.partial):  # type: ignore[type-arg]
         return self.func, self.args
 
 
-def find_settings(modules: Iterable[str], variables: Mapping[str, object], skipped: Container[str] = ()) -> dict[Place, Any]:
+def find_settings(
+    modules: Iterable[str], variables: Mapping[str, object], skipped: Container[str] = (), is_quick: bool = False
+) -> dict[Place, Any]:
     """Return the changes that matter to functions which use these modules and have these global variables."""
     settings: dict[Place, Any] = {}
     for name, value in variables.items():
@@ -42,7 +56,7 @@ def find_settings(modules: Iterable[str], variables: Mapping[str, object], skipp
         if name in skipped:
             continue
         members, at_import = vars(snapshots[name][name,][0]), snapshots[name][name,][1]
-        changes = dict(find_changes(name))
+        changes = _drop_unsendable_changes(dict(find_changes(name, is_quick)))
         if not isinstance(members.get("__loader__"), WatchingLoader):  # it may have been changed before its snapshot
             early = {(name, key): members[key] for key in find_early_changes(name, source)}
             changed_before_imports.update(early.keys() - changes.keys())
@@ -54,6 +68,21 @@ def find_settings(modules: Iterable[str], variables: Mapping[str, object], skipp
             if type(value).__name__ == "Namespace":  # its import parses the command line
                 settings = {("sys", "argv"): sys.argv, **settings}
     return settings
+
+
+def _drop_unsendable_changes(changes: dict[Place, Any]) -> dict[Place, Any]:
+    """Warn of each one. They are often caches, and do not hold back the module's other changes."""
+    kept = {}
+    for place, value in changes.items():
+        if is_inside_function(place):
+            reason = "a function's closure and attributes are not sent"
+        elif get_changed_size(place, value) > _MAX_MODULE_BYTES:
+            reason = "it has more than 10 MB"
+        else:
+            kept[place] = value
+            continue
+        warnings.warn(f"tasks do not see the changes to {place[0]}.{place[1]}: {reason}; make them in the task", stacklevel=3)
+    return kept
 
 
 def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: dict[str, Any]) -> dict[Place, Any]:

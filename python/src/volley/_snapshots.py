@@ -6,13 +6,16 @@ What differs later is the script's doing. The rest, such as a device or a path b
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import operator
 import pickle
 import re
 import sys
+import zlib
 from collections.abc import Iterator
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from types import FrameType, FunctionType, ModuleType, SimpleNamespace
+from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
 # A module's name, then attributes and keys. A final ... stands for all members of a list or set.
@@ -22,21 +25,63 @@ SCALARS = (str, bytes, int, float, bool, type(None))
 # Values that lie deeper, or in a larger container, are only compared by identity.
 _MAX_DEPTH, _MAX_MEMBERS = 8, 1000
 # Types of libraries that often hold settings. Others are not pickled: that could run any code at each import.
-_PICKLED_TYPES = ("ndarray", "deque", "bytearray", "DictConfig", "ListConfig", "ConfigDict", "ConfigParser")
-_MAX_PICKLED_BYTES = 100_000
+_PICKLED_TYPES = (
+    "ndarray", "Tensor", "DataFrame", "Series", "deque", "bytearray", "DictConfig", "ListConfig", "ConfigDict", "ConfigParser",
+)  # fmt: skip
+# A larger value is not compared at all, or not for each import and each call of an Executor.
+_MAX_PICKLED_BYTES, _MAX_QUICK_BYTES = 1_000_000_000, 1_000_000
 
 # By module and place: an object, and a copy of its members.
 snapshots: dict[str, dict[Place, tuple[Any, Any]]] = {}
 changed_before_imports: set[Place] = set()
 reloads: list[str] = []
-# By module and place: an object whose members cannot be listed, and its pickle.
-_pickled: dict[str, dict[Place, tuple[Any, bytes]]] = {}
+# By module and place: the objects whose members cannot be listed.
+_pickled: dict[str, dict[Place, _OpaqueValue]] = {}
 # The file and line of the script that has imported volley.
 first_watched_at: list[Any] = []
 
 
 class Absent:
     """The value of a member that was deleted."""
+
+
+class _OpaqueValue:
+    """An object whose changes show in the size and checksum of its pickle."""
+
+    def __init__(self, value: Any) -> None:
+        self.value, self.size, self._checksum = value, 0, 0
+        self._measure()
+        self._at_import = self.size, self._checksum
+
+    def has_changed(self, is_quick: bool) -> bool:
+        if not is_quick or self.size <= _MAX_QUICK_BYTES:
+            self._measure()
+        return (self.size, self._checksum) != self._at_import
+
+    def write(self, part: bytes) -> None:
+        data = pickle.PickleBuffer(part).raw()
+        self.size, self._checksum = self.size + len(data), zlib.crc32(data, self._checksum)
+        if self.size > _MAX_PICKLED_BYTES:
+            raise OverflowError
+
+    def _measure(self) -> None:
+        self.size = self._checksum = 0
+        value, kind, pickler = self.value, type(self.value).__name__, pickle.Pickler(self, protocol=5)
+        with contextlib.suppress(Exception):  # then the part before the error is compared
+            if kind in ("DataFrame", "Series"):
+                if not type(value).__module__.startswith("pandas"):  # it may stand for a query
+                    return
+                pickler.fast = True  # keeps no table of all its strings
+                columns = value.items() if kind == "DataFrame" else [(value.name, value)]
+                for name, column in [(None, value.index), *columns]:  # mere reading rearranges the blocks and caches of the whole
+                    has_zone = hasattr(column.dtype, "tz")  # to_numpy would make an object of each time
+                    pickler.dump((name, str(column.dtype), (column.values if has_zone else column.to_numpy()).copy()))
+            elif kind not in ("ndarray", "Tensor") or (value.nbytes <= _MAX_PICKLED_BYTES and not _is_mapped(value)):
+                pickler.dump(value)
+
+
+def _is_mapped(array: Any) -> bool:
+    return array is not None and (type(array).__name__ == "mmap" or _is_mapped(getattr(array, "base", None)))
 
 
 def is_local(file: str | None) -> bool:
@@ -49,59 +94,66 @@ def get_members(holder: Any) -> Any:
 
 def _read_members(holder: Any) -> Any:
     """Run no code of a dict's subclass: it may load its values on demand."""
+    if type(holder) is FunctionType:
+        members = dict(vars(holder))
+        for name, cell in zip(holder.__code__.co_freevars, holder.__closure__ or (), strict=True):
+            with contextlib.suppress(ValueError):  # it has no value yet
+                members[name] = cell.cell_contents
+        return members
     return dict(dict.items(holder)) if isinstance(holder, dict) and type(holder) is not dict else get_members(holder)
 
 
 def _take_snapshot(name: str, module: ModuleType) -> None:
     found, pickled, seen = {}, {}, set()
     pending: list[tuple[Place, Any]] = [((name,), module)]
-    for place, holder in pending:
+    in_functions: list[tuple[Place, Any]] = []  # last, so that an object gets a place that can be sent if it has one
+    for place, holder in itertools.chain(pending, in_functions):
+        pending = in_functions if type(holder) is FunctionType else pending
         members = _read_members(holder)
         copy = list(members) if isinstance(members, list | set) else dict(members)
         found[place] = holder, copy
         if holder is module or (len(place) < _MAX_DEPTH and len(copy) <= _MAX_MEMBERS and isinstance(copy, dict)):
             for key, value in dict(copy).items():
-                if id(value) not in seen and not str(key).startswith("__") and _holds_settings(value, name):
+                if id(value) not in seen and not (type(key) is str and key.startswith("__")) and _holds_settings(value, name):
                     seen.add(id(value))
-                    pending.append(((*place, key), value))
-                elif data := _pickle_opaque_value(value, name):
-                    pickled[(*place, key)] = value, data
+                    (in_functions if type(value) is FunctionType else pending).append(((*place, key), value))
+                elif _is_opaque(type(value), name) and not (pending is in_functions and id(value) in seen):
+                    seen.add(id(value))
+                    pickled[(*place, key)] = _OpaqueValue(value)
     snapshots[name], _pickled[name] = found, pickled
 
 
-def _pickle_opaque_value(value: Any, module: str) -> bytes:
-    """Return nothing unless it is small, and of _PICKLED_TYPES or a local class with slots."""
-    kind = type(value)
+def _is_opaque(kind: type, module: str) -> bool:
     has_slots = kind.__dictoffset__ == 0 and (kind.__module__ == module or kind.__module__ in snapshots)
-    if not has_slots and kind.__name__ not in _PICKLED_TYPES:
-        return b""
-    parts: list[bytes] = []
-
-    def write_part(part: bytes) -> None:
-        if sum(map(len, parts)) + memoryview(part).nbytes > _MAX_PICKLED_BYTES:
-            raise OverflowError
-        parts.append(bytes(part))
-
-    try:
-        if kind.__name__ != "ndarray" or value.nbytes <= _MAX_PICKLED_BYTES:  # a mapped file is not read
-            pickle.dump(value, SimpleNamespace(write=write_part), protocol=5)
-    except Exception:
-        return b""
-    return b"".join(parts)
+    return has_slots or kind.__name__ in _PICKLED_TYPES
 
 
 def _holds_settings(value: Any, module: str) -> bool:
     kind = type(value)  # isinstance would wake a lazy proxy
     if issubclass(kind, type):
         return bool(value.__module__ == module)
+    if kind is FunctionType:
+        return bool(value.__module__ == module or value.__closure__) and is_local(value.__code__.co_filename)
     is_own = kind.__module__ in snapshots or kind.__module__ == module or kind.__name__ in ("Namespace", "SimpleNamespace")
     return issubclass(kind, dict | list | set) or (is_own and kind.__dictoffset__ != 0)
 
 
-def find_changes(module: str) -> Iterator[tuple[Place, Any]]:
-    for place, (value, data) in _pickled[module].items():
-        if _pickle_opaque_value(value, module) != data:
-            yield place, value
+def is_inside_function(place: Place) -> bool:
+    holders = (snapshots[place[0]].get(place[:end], (None,))[0] for end in range(2, len(place)))
+    return FunctionType in map(type, holders)
+
+
+def get_changed_size(place: Place, value: object) -> int:
+    """Return the bytes of a value that find_changes has pickled, or 0."""
+    opaque = _pickled[place[0]].get(place)
+    return opaque.size if opaque and opaque.value is value else 0
+
+
+def find_changes(module: str, is_quick: bool = True) -> Iterator[tuple[Place, Any]]:
+    """With `is_quick`, large arrays and tables count as they did at their last comparison."""
+    for place, opaque in _pickled[module].items():
+        if opaque.has_changed(is_quick):
+            yield place, opaque.value
     for place, (holder, before) in snapshots[module].items():
         now = _read_members(holder)
         if isinstance(before, list):
