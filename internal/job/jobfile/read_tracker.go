@@ -120,6 +120,9 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			continue
 		}
 		state := &volleyv1.PathState{Path: name, Stamp: reads.NoFile}
+		if reads.IsSiblingPattern(name) {
+			abs = filepath.Dir(abs)
+		}
 		info, err := os.Stat(abs)
 		if t.isMap && (err != nil || info.IsDir()) { // files come and go with their records
 			continue
@@ -130,6 +133,9 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			}
 			_, changed := environment.FileTimes(info)
 			state.Stamp, state.ChangedAt = reads.StampOf(info.Size(), info.ModTime().UnixNano()), changed.UnixMilli()
+			if reads.IsSiblingPattern(name) {
+				_, state.Stamp = reads.ListSiblings(provenance.AbsolutePath(spec, name))
+			}
 			t.job.Watched = append(t.job.Watched, WatchedPath{Name: name, Why: "used by an earlier run", Folder: info.IsDir(), Files: 1, Bytes: info.Size()})
 		}
 		states = append(states, state)

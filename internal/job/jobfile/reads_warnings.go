@@ -75,6 +75,9 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 			missed[name] = true
 		}
 	}
+	for _, name := range listSiblingsOfExtraFiles(spec, record) {
+		add(name)
+	}
 	for _, use := range record.GetPaths() {
 		if use.GetUses()&(reads.Missed|reads.Written) == reads.Missed && use.GetStamp() == 0 {
 			add(use.GetPath())
@@ -94,6 +97,30 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(missed)), func(name string) bool { return hasParentIn(missed, path.Dir(name)) })
+}
+
+// listSiblingsOfExtraFiles returns the project's files that are like an extra file which tasks have found by listing its
+// folder. Tasks lack those that git does not track yet.
+func listSiblingsOfExtraFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) (names []string) {
+	patterns := map[string]bool{}
+	for _, in := range spec.GetInputs() {
+		name, folder := in.GetPath(), path.Dir(in.GetPath())
+		if in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA || path.Ext(name) == "" || folder == "." && reads.IsSourceText(name) {
+			continue
+		}
+		pattern := reads.SiblingPattern(folder, name)
+		isListed := (reads.FindUse(record, folder).GetUses()|reads.FindUse(record, pattern).GetUses())&reads.Listed != 0
+		if isListed && reads.FindUse(record, name).GetUses()&reads.Read != 0 {
+			patterns[pattern] = true
+		}
+	}
+	for pattern := range patterns {
+		paths, _ := reads.ListSiblings(provenance.AbsolutePath(spec, pattern))
+		for _, abs := range paths {
+			names = append(names, path.Join(path.Dir(pattern), path.Base(abs)))
+		}
+	}
+	return slices.DeleteFunc(names, hasSecretName)
 }
 
 // hasModule reports whether tasks have a module of that name in any folder: the record does not say where it was looked for.

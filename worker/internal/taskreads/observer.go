@@ -24,6 +24,7 @@ type Observer struct {
 	mu        sync.Mutex
 	log       *hookLog // nil: tasks get no hook
 	dir       string   // where the process has started
+	lookups   dataLookups
 	isRunning bool
 	hasHook   bool // the job's program has loaded the hook
 	isBlind   bool // a folder with inputs could not be watched
@@ -58,6 +59,7 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 		return
 	}
 	o.log.reset()
+	o.lookups = dataLookups{}
 	env.Set("VOLLEY_READS", o.log.file.Name())
 	own, _ := env.Lookup("PYTHONPATH")
 	if own != "" {
@@ -116,6 +118,9 @@ func (o *Observer) collectUses(goesOn bool) {
 	}
 	for event := range opened {
 		o.addOpen(event, opened)
+	}
+	if !goesOn {
+		o.lookups.addToRecord(o.job)
 	}
 }
 
@@ -176,6 +181,14 @@ func (o *Observer) addPathRecord(record hookRecord, at *places) {
 	name, isCopy := o.nameOf(abs, at)
 	if name == "" || job.isLeftOut(name) {
 		return
+	}
+	if isCopy && !job.inputs[name] && !job.written[name] && record.kind == recordRead { // the task may have made a link to its data
+		if target, err := filepath.EvalSymlinks(abs); err == nil && target != abs {
+			o.addPathRecord(hookRecord{record.kind, target, record.stamp}, at)
+		}
+	}
+	if !isCopy {
+		o.lookups.note(hookRecord{record.kind, name, record.stamp})
 	}
 	switch record.kind {
 	case recordWritten:

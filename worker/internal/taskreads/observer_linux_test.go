@@ -146,6 +146,29 @@ func TestReadsInPlaceHaveStamps(t *testing.T) {
 	}
 }
 
+func TestDataOutsideTheProject(t *testing.T) {
+	t.Parallel()
+	data := newTask(t, map[string]string{"set/a.csv": "", "set/a.txt": "", "v1/a": "", "linked/a": "", "lines": "", "a b.db": ""}).dir
+	if err := os.Symlink("v1", data+"/latest"); err != nil {
+		t.Fatal(err)
+	}
+	record := newTask(t, nil, "python3", "-c", `
+import glob, linecache, os, sqlite3, sys
+os.symlink(sys.argv[1] + "/linked", "own"), open("own/a")
+os.chdir(sys.argv[1])
+os.path.exists("set/optional"), os.path.exists("elsewhere/optional")
+list(map(open, glob.glob("set/*"))), open("set/cache.txt", "w")
+open(os.path.realpath("latest/a")), linecache.getline("lines", 1), sqlite3.connect("file:a%20b.db?mode=ro", uri=True)
+`, data).wantRecord(0, map[string]uint32{
+		data + "/linked/a": reads.Read, data + "/latest/a": reads.Read, data + "/lines": reads.Read, data + "/a b.db": reads.Read,
+		data + "/set/optional": reads.Missed, data + "/elsewhere/optional": 0, data + "/set/*.csv": reads.Listed, data + "/set/*.txt": reads.Written,
+	})
+	_, stamp := reads.ListSiblings(data + "/set/*.csv")
+	if reads.FindUse(record, data+"/set/*.csv").GetStamp() != stamp {
+		t.Error("the pattern has another stamp than its files")
+	}
+}
+
 func TestHookLeavesProgramsAlone(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"own/sitecustomize.py": "print('customized')", "main.py": `

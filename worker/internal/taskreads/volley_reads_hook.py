@@ -107,13 +107,16 @@ def on_event(event: str, args: tuple) -> None:
         if event == "open":
             if args[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):
                 log.add_path("w", args[0])
-            elif not is_called_by(("linecache",), 1):  # it only quotes a line in a warning
+            elif not (is_called_by(("linecache",), 1) and str(args[0]).endswith(".py")):  # it only quotes a line in a warning
                 log.add_path("r", args[0])
                 if isinstance(args[0], str) and "/__pycache__/" in args[0]:
                     folder, _, name = args[0].rpartition("/__pycache__/")
                     log.add_path("r", folder + "/" + name.partition(".")[0] + ".py")
         elif event == "import":
             log.add_path("r", args[1])  # the file of a compiled module, or None
+        elif event == "sqlite3.connect" and str(args[0]).startswith("file:"):
+            first, *escaped = os.fsencode(args[0])[5:].partition(b"?")[0].split(b"%")
+            log.add_path("r", first + b"".join(bytes([int(part[:2], 16)]) + part[2:] for part in escaped))
         elif event in ("sqlite3.connect", "os.link"):
             log.add_path("r", args[0])
         elif event in ("os.listdir", "os.scandir"):
