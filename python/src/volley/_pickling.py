@@ -14,6 +14,7 @@ import marshal
 import math
 import os
 import pickle
+import posix
 import sys
 import traceback
 import weakref
@@ -55,7 +56,8 @@ def read_source(code: CodeType, filename: str) -> tuple[list[str], int]:
 
 def _restore_code(data: bytes, lines: list[str], first: int) -> Any:
     code = marshal.loads(data)
-    if lines and not os.path.exists(code.co_filename):
+    # The worker observes os.path.exists, and any edit of the script would then run the tasks again.
+    if lines and not posix.access(code.co_filename, os.F_OK):
         known = linecache.getlines(code.co_filename)
         known += ["\n"] * (first - len(known))
         known[first - 1 : first - 1 + len(lines)] = lines
