@@ -199,7 +199,7 @@ func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
 }
 
 func addInputHint(spec *volleyv1.JobSpec, name string) string {
-	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), name))
+	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), dataSetOf(spec, name)))
 	if escapes(written) {
 		where = "above"
 	}

@@ -24,18 +24,28 @@ func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []s
 	const most = 5
 	missed := findMissedFiles(spec, record)
 	if len(missed) > 0 {
-		names, words := strings.Join(missed[:min(len(missed), most)], ", "), map[string]bool{}
+		names, inputs := strings.Join(missed[:min(len(missed), most)], ", "), map[string]bool{}
 		if len(missed) > most {
 			names += fmt.Sprintf(" and %d more", len(missed)-most)
 		}
-		for _, name := range missed {
-			if len(missed) > most && path.Dir(name) != "." {
+		for i, name := range missed {
+			if i < most { // each call walks folders
+				name = dataSetOf(spec, name)
+			}
+			if name == missed[i] && len(missed) > most && path.Dir(name) != "." {
 				name = path.Dir(name)
 			}
-			words[flowWord(relOrAbs(spec.GetSubmitDir(), provenance.AbsolutePath(spec, name)))] = true
+			inputs[name] = true
 		}
-		list := slices.Sorted(maps.Keys(words))
+		var list []string
+		for _, name := range slices.Sorted(maps.Keys(inputs)) {
+			if !hasParentIn(inputs, path.Dir(name)) {
+				list = append(list, flowWord(relOrAbs(spec.GetSubmitDir(), provenance.AbsolutePath(spec, name))))
+			}
+		}
 		warnings = append(warnings, fmt.Sprintf("tasks looked in vain for %s, which the project has: add `inputs: [%s]`", names, strings.Join(list[:min(len(list), 4*most)], ", ")))
+	} else {
+		warnings = untrackedDataWarnings(spec, record)
 	}
 	for _, use := range record.GetPaths() {
 		name := use.GetPath()
