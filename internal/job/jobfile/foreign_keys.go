@@ -16,6 +16,9 @@ func foreignKeyHint(key, path string) string {
 	if strings.HasPrefix(path, "steps.") {
 		return cmp.Or(foreignKeyHints["steps.NAME"][key], foreignKeyHints[""][key])
 	}
+	if strings.HasPrefix(path, "sweep.params.") {
+		return foreignKeyHints["sweep.params.NAME"][key]
+	}
 	return foreignKeyHints[indexRE.ReplaceAllString(path, "[]")][key]
 }
 
@@ -87,6 +90,10 @@ var foreignKeyHints = map[string]map[string]string{
 		"sla": writeLate, "late": writeLate,
 		"name": "remove it: a step is called by its key", "steps": "a step cannot be a flow: write all steps side by side",
 		"schedule": writeAtTop + "; a step has `days` and `notBefore`",
+	},
+	"sweep.params.NAME": {
+		"uniform": "write `float: [0, 1]`", "loguniform": "write `log: [1e-5, 1e-1]`", "randint": "write `int: [1, 8]`, which includes both ends",
+		"gridsearch": "write `values: [a, b]`", "categorical": "write `choice: [a, b]`",
 	},
 	"retry": {"every": onlyInStep, "for": onlyInStep},
 	"image": {
