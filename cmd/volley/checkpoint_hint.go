@@ -104,7 +104,7 @@ func withUnsavedWarning(ctx context.Context, s *session, spec *volleyv1.JobSpec,
 	}
 	reason := "no checkpoint was saved: the tasks have completed no file in their working directories"
 	if !spec.GetCheckpoint().GetWholeDir() {
-		reason = fmt.Sprintf("no checkpoint was saved from %s/: set checkpoint.dir to where the program saves, or to `.`", path.Clean(cmp.Or(spec.GetCheckpoint().GetDir(), saver.DefaultDir)))
+		reason = fmt.Sprintf("no checkpoint was saved from %s/: if the program saves elsewhere, set checkpoint.dir to that folder, or to `.`", path.Clean(cmp.Or(spec.GetCheckpoint().GetDir(), saver.DefaultDir)))
 	}
 	return append([]*volleyv1.FailureGroup{{Reason: reason}}, remarks...)
 }

@@ -34,8 +34,10 @@ func TestTokenNameMismatch(t *testing.T) {
 func TestIgnoreHint(t *testing.T) {
 	t.Parallel()
 	const hint = "if tasks do not read out.csv, name it in .volleyignore"
-	file := &jobfile.Loaded{Inputs: []jobfile.InputFile{{Name: "train.py"}, {Name: "out.csv", Incidental: true}}}
+	file := &jobfile.Loaded{Inputs: []jobfile.InputFile{{Name: "train.py"}, {Name: "out.csv", Incidental: true}, {Name: "val.bin", Incidental: true}}}
+	file.Spec = &volleyv1.JobSpec{Inputs: []*volleyv1.Input{{Path: "val.bin", Role: volleyv1.InputRole_INPUT_ROLE_EXTRA}}}
 	for plan, want := range map[*volleyv1.PlanJobResponse]string{
+		{NewInputs: []string{"val.bin"}}:                                "",
 		{NewInputs: []string{"out.csv"}, Reasons: []string{"reworded"}}: hint,
 		{Reasons: []string{"out.csv is a new input since job 1"}}:       hint,
 		{Reasons: []string{"out.csv changed since job 1"}}:              "",

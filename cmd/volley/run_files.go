@@ -142,6 +142,11 @@ func ignoreHint(l *jobfile.Loaded, plan *volleyv1.PlanJobResponse) string {
 			added[name] = true
 		}
 	}
+	for _, in := range l.Spec.GetInputs() {
+		if in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA { // it counts because tasks have looked for it
+			delete(added, in.GetPath())
+		}
+	}
 	for _, in := range l.Inputs {
 		if in.Incidental && added[in.Name] {
 			return "if tasks do not read " + render.Clean(in.Name) + ", name it in .volleyignore"

@@ -40,8 +40,8 @@ var libraryVariables = []struct {
 
 var (
 	importRE = lazyregexp.New(`(?:^\W*|[;'"]\s*)(?:from\s+(\w+)|import\s+([\w., ]+))`)
-	// buildVariableRE matches what images of libraries set to describe themselves.
-	buildVariableRE = lazyregexp.New(`_(VERSION|BUILD_NUMBER|ARCH_LIST)$`)
+	// buildVariableRE matches what images of libraries set to describe themselves, and the variables of Terraform.
+	buildVariableRE = lazyregexp.New(`_(VERSION|BUILD_NUMBER|ARCH_LIST)$|^TF_(VAR|CLI|TOKEN|PLUGIN)_`)
 	// launchVariableRE matches what Volley or a launcher sets for tasks.
 	launchVariableRE = lazyregexp.New(`^(SLURM_.*|MASTER_(ADDR|PORT)|(LOCAL_|NODE_)?(RANK|WORLD_SIZE)|OMP_NUM_THREADS)$`)
 )

@@ -42,9 +42,10 @@ func checkProgramWarnings(t *testing.T, job, program, want string, o Options) {
 
 func TestUnsentVariablesAreNamed(t *testing.T) {
 	t.Parallel()
-	o := optionsWithShell("SPLIT=hidden HF_HOME=hidden HF_TOKEN=hidden WANDB_MODE=hidden PYTORCH_VERSION=2 TERM=dumb")
+	o := optionsWithShell("SPLIT=hidden HF_HOME=hidden HF_TOKEN=hidden WANDB_MODE=hidden PYTORCH_VERSION=2 TF_VAR_region=hidden TERM=dumb")
 	const python, split = "command: [python3, train.py]", "`passEnv: [SPLIT]`"
 	for _, tt := range []struct{ job, program, want string }{
+		{python, "import tensorflow", ""},
 		{python, `os.environ.get("SPLIT", "debug")`, "SPLIT (read by train.py)"},
 		{python + "\nworkdir: .", "os.getenv(\r\n  'SPLIT')", split},
 		{python, "NAME = 'SPLIT'\nprint(os.environ[NAME])", split},
