@@ -4,7 +4,13 @@
 import argparse
 import csv
 
-from transformers import AutoModelForSequenceClassification, AutoTokenizer, Trainer, TrainingArguments, set_seed
+from transformers import (
+    AutoModelForSequenceClassification,
+    AutoTokenizer,
+    Trainer,
+    TrainingArguments,
+    set_seed,
+)
 
 
 def make_trainer(model_name: str, learning_rate: float = 0) -> Trainer:
