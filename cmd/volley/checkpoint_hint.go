@@ -110,8 +110,8 @@ func withUnsavedWarning(ctx context.Context, s *session, spec *volleyv1.JobSpec,
 }
 
 func hasSavedTask(ctx context.Context, s *session, id string) bool {
-	for task := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id, PageSize: maxHintTasks}), maxHintTasks, nil) {
-		if task.GetSaved() != nil {
+	for task, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id, PageSize: maxHintTasks}), maxHintTasks, nil) {
+		if err == nil && task.GetSaved() != nil {
 			return true
 		}
 	}

@@ -26,10 +26,11 @@ type programText struct {
 
 // readProgramTexts returns the command first.
 func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText {
-	command := spec.GetRun() + strings.Join(spec.GetCommand(), " ")
+	commands := []string{spec.GetRun() + strings.Join(spec.GetCommand(), " ")}
 	for _, g := range spec.GetMultiNode().GetGroups() {
-		command += "\n" + g.GetRun() + strings.Join(g.GetCommand(), " ")
+		commands = append(commands, g.GetRun()+strings.Join(g.GetCommand(), " "))
 	}
+	command := strings.Join(commands, "\n")
 	script, err := sharding.ScriptOf(spec.GetRun())
 	texts := []programText{{"the command", withoutCommentLines(command), err == nil && script.Shell}}
 	left := int64(maxSearchedBytes)

@@ -38,7 +38,7 @@ func decodeValue(name string, d *json.Decoder) *value {
 		return v
 	}
 	for d.More() {
-		var key json.Token = ""
+		key := json.Token("")
 		if v.token == objectStart {
 			key, _ = d.Token()
 		}
