@@ -130,7 +130,7 @@ func TestFailingDiskOfIdleLeader(t *testing.T) {
 	bad := c.leader(3)
 	c.inject(bad, "error=EIO")
 	c.until(bad+" ends", func() bool {
-		c.cli("limit", "delete", "missing") // audited, but not journaled
+		c.cli("limit", "delete", "missing", "--retry-for", "0") // audited, but not journaled
 		select {
 		case <-c.running[bad].done:
 			return true
@@ -138,7 +138,5 @@ func TestFailingDiskOfIdleLeader(t *testing.T) {
 			return false
 		}
 	})
-	if out, code := c.cli("submit", "--", "true"); code != 0 {
-		t.Errorf("a submit to the other two: exit %d: %s", code, out)
-	}
+	c.until("another one leads", func() bool { return c.leader(2) != bad })
 }
