@@ -348,7 +348,7 @@ func jobsWithFiles(out *output.Store, work string) []uint64 {
 	jobs := out.Jobs()
 	entries, _ := os.ReadDir(work) // none: no task has run
 	for _, e := range entries {
-		if n, err := strconv.ParseUint(e.Name(), 10, 64); err == nil && n > 0 { // 0 has the stable paths of all jobs
+		if n, err := strconv.ParseUint(e.Name(), 10, 64); err == nil {
 			jobs = append(jobs, n)
 		}
 	}

@@ -40,9 +40,9 @@ func StripAbandoned(root string, inUse func(dir string) bool) {
 		dirs, _ := filepath.Glob(filepath.Join(root, pattern)) // the pattern is right
 		for _, dir := range dirs {
 			if strings.Contains(filepath.Base(filepath.Dir(dir)), ".") {
-				continue // it is inside a working directory
+				continue // it is inside a working directory, or a stable path
 			}
-			if !inUse(dir) && !strings.HasPrefix(dir, filepath.Join(root, stableJob)+"/") {
+			if !inUse(dir) {
 				stage.StripAbandoned(dir)
 			}
 		}

@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// stableJob is the folder with the stable paths. No job has this number.
-	stableJob = "0"
+	// stableSuffix ends the name of a job's folder of stable paths. They lie as deep as other working directories,
+	// since a job may reach its project by "..".
+	stableSuffix = ".stable"
 	// claimSuffix ends the name of a link beside a stable path that is in use. It leads to the home of the directory.
 	claimSuffix = "-home"
 )
 
-// stableLock guards the links and folders below stableJob.
+// stableLock guards the folders of stable paths, and the links in them.
 var stableLock sync.Mutex
 
 // StableName returns the name for the stable path of a task that continues no other. A variant above 0 gives another name.
@@ -40,7 +41,7 @@ func StablePath(root, name string, rank uint64) string {
 	if _, err := strconv.ParseUint(job, 10, 64); err != nil || task == "" || len(task) > 64 || strings.Trim(task, "0123456789.") != "" {
 		return ""
 	}
-	return fmt.Sprintf("%s/%s/%s.%d", root, stableJob, name, rank)
+	return fmt.Sprintf("%s/%s/%s.%d", root, job+stableSuffix, task, rank)
 }
 
 // moveToStablePath leaves a link at home. It returns fs.ErrExist if another task is at that path.
@@ -142,15 +143,19 @@ func MoveHome(home string) error {
 
 // FreeStablePaths moves home the directories that a killed process has left, except those that are still in use.
 func FreeStablePaths(root string, inUse func(home string) bool) (err error) {
-	jobs, _ := os.ReadDir(filepath.Join(root, stableJob)) // most workers have none
-	for _, job := range jobs {
-		for _, path := range stableEntries(root, job.Name()) {
+	folders, _ := os.ReadDir(root) // none: no task has run
+	for _, folder := range folders {
+		job, ok := strings.CutSuffix(folder.Name(), stableSuffix)
+		if !ok {
+			continue
+		}
+		for _, path := range stableEntries(root, job) {
 			stable, isClaim := strings.CutSuffix(path, claimSuffix)
 			if home := linkTarget(path); isClaim && home != "" && !inUse(home) {
 				err = errors.Join(err, moveHome(stable, home))
 			}
 		}
-		RemoveDeadLinks(root, job.Name())
+		RemoveDeadLinks(root, job)
 	}
 	return err
 }
@@ -165,7 +170,7 @@ func RemoveDeadLinks(root, job string) {
 }
 
 func stableEntries(root, job string) (paths []string) {
-	dir := filepath.Join(root, stableJob, job)
+	dir := filepath.Join(root, job+stableSuffix)
 	entries, _ := os.ReadDir(dir) // most jobs have none
 	for _, entry := range entries {
 		paths = append(paths, filepath.Join(dir, entry.Name()))
@@ -173,12 +178,12 @@ func stableEntries(root, job string) (paths []string) {
 	return paths
 }
 
-// RemoveDeadLink removes the link at a stable path if it leads to no files, and then its parents if they are empty.
+// RemoveDeadLink removes the link at a stable path if it leads to no files, and then its parent if that is empty.
 func RemoveDeadLink(stable string) {
 	stableLock.Lock()
 	defer stableLock.Unlock()
 	if _, err := os.Stat(stable); errors.Is(err, fs.ErrNotExist) {
-		for _, path := range []string{stable, filepath.Dir(stable), filepath.Dir(filepath.Dir(stable))} {
+		for _, path := range []string{stable, filepath.Dir(stable)} {
 			_ = os.Remove(path)
 		}
 	}

@@ -31,7 +31,7 @@ func TestStablePath(t *testing.T) {
 	}
 	err := errors.Join(MoveHome(second), os.Remove(second))
 	RemoveDeadLinks(root, "7")
-	if err != nil || hasEntries(root+"/"+stableJob) {
+	if err != nil || hasEntries(root+"/7"+stableSuffix) {
 		t.Errorf("a link is left: %v", err)
 	}
 	for _, name := range []string{"", "7", "../3", "7/../3", "7/3/4"} {
