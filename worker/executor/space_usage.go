@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/sys/dirsize"
@@ -58,8 +59,9 @@ func measureDataDir(ctx context.Context, data string, bounds cacheBounds) (*voll
 		}
 		size := dirsize.Bytes(ctx, dir)
 		workBytes += size
-		if _, err := strconv.ParseUint(e.Name(), 10, 64); err == nil {
-			space.Jobs = append(space.Jobs, &volleyv1.JobSpace{JobId: e.Name(), WorkdirBytes: size})
+		job, _, _ := strings.Cut(e.Name(), ".") // its stable paths count too
+		if _, err := strconv.ParseUint(job, 10, 64); err == nil {
+			space.Jobs = append(space.Jobs, &volleyv1.JobSpace{JobId: job, WorkdirBytes: size})
 		}
 	}
 	space.Areas = []*volleyv1.SpaceArea{
