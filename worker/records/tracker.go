@@ -229,6 +229,25 @@ func (t *Tracker) recordRow(offset uint64, row []byte) {
 	t.mu.Unlock()
 }
 
+// DoneInPart records that successive records are done. Each has first.Rows rows in a part, from first.FirstRow on.
+func (t *Tracker) DoneInPart(offsets sharding.Run, first rows.Receipt) {
+	if first.Rows == 0 {
+		first = rows.Receipt{} // so that they outlive the part
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	offset := offsets.First
+	for _, run := range t.records.appendRange(nil, offsets) {
+		t.scratch = first.Slice(offset-offsets.First, run.Count).AppendTo(t.scratch[:0])
+		t.rows = rows.Append(t.rows, rows.Entry{Record: run.First, Text: t.scratch})
+		for end := offset + run.Count; offset < end; offset++ {
+			t.markDone(offset)
+			t.unreported, t.unwritten = appendNumber(t.unreported, offset), appendNumber(t.unwritten, offset)
+		}
+		t.scheduleReport()
+	}
+}
+
 // Fail records that a record has failed, unless it is done.
 func (t *Tracker) Fail(offset uint64, message string) {
 	message = text.Clip(message, maxMessage)
@@ -417,6 +436,11 @@ func (t *Tracker) markFailed(offset uint64, message string) {
 // noteAnswer adds an offset to the next report.
 func (t *Tracker) noteAnswer(offset uint64) {
 	t.unreported, t.unwritten = appendNumber(t.unreported, offset), appendNumber(t.unwritten, offset)
+	t.scheduleReport()
+}
+
+// scheduleReport sends a full report at once, and any other after reportDelay.
+func (t *Tracker) scheduleReport() {
 	switch {
 	case len(t.rows) >= reportBytes || len(t.unreported) >= reportRuns:
 		t.sendReport()

@@ -12,9 +12,31 @@ import (
 // maxText bounds the text of an entry that is read, so that damage cannot exhaust memory.
 const maxText = 256 << 20
 
-// Read iterates over the entries of a sequence. An entry's text is valid until the next one. An error is
-// the last element.
+// Read is ReadRuns with an entry for each record of a receipt.
 func Read(from io.Reader) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		var text []byte
+		for e, err := range ReadRuns(from) {
+			receipt, isReceipt := e.Receipt()
+			if !isReceipt {
+				if !yield(e, err) {
+					return
+				}
+				continue
+			}
+			for n := range receipt.Records {
+				text = receipt.Slice(n, 1).AppendTo(text[:0])
+				if !yield(Entry{Record: e.Record + n, Text: text}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ReadRuns iterates over the entries of a sequence as they are stored. An entry's text is valid until the next one.
+// An error is the last element.
+func ReadRuns(from io.Reader) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		in := newScanner(from)
 		for {

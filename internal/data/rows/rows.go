@@ -18,8 +18,16 @@ var ErrDamaged = errors.New("the rows of records are damaged")
 type Entry struct {
 	Record uint64
 	Failed bool
-	// Text is a JSON object, or with Failed a message. Empty: the record is done and has no row.
+	// Text is a JSON object or a Receipt, or with Failed a message. Empty: the record is done and has no row.
 	Text []byte
+}
+
+// Receipt returns the entry's receipt, if it has one.
+func (e Entry) Receipt() (_ Receipt, ok bool) {
+	if e.Failed || !IsReceipt(e.Text) {
+		return Receipt{}, false
+	}
+	return ParseReceipt(e.Text)
 }
 
 // Append appends an entry to a sequence.

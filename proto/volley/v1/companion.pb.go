@@ -143,7 +143,16 @@ type ResultTable struct {
 	// An absolute path, or an s3:// URL.
 	To string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	// "parquet" or "jsonl".
-	Format        string `protobuf:"bytes,2,opt,name=format,proto3" json:"format,omitempty"`
+	Format string `protobuf:"bytes,2,opt,name=format,proto3" json:"format,omitempty"`
+	// The tasks of a map write the parts, and report receipts in place of rows.
+	// Needs Hello.knows_format9.
+	WrittenByTasks bool `protobuf:"varint,3,opt,name=written_by_tasks,json=writtenByTasks,proto3" json:"written_by_tasks,omitempty"`
+	// With written_by_tasks, whoever reads the map's records sets these two. The
+	// id is also in the folder, so that a node can tell whether it sees that one.
+	FolderId string `protobuf:"bytes,4,opt,name=folder_id,json=folderId,proto3" json:"folder_id,omitempty"`
+	// Which rows the folder had then, as package tablefolder encodes them. Only
+	// their records can be reused.
+	Inventory     []byte `protobuf:"bytes,5,opt,name=inventory,proto3" json:"inventory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,18 +201,42 @@ func (x *ResultTable) GetFormat() string {
 	return ""
 }
 
+func (x *ResultTable) GetWrittenByTasks() bool {
+	if x != nil {
+		return x.WrittenByTasks
+	}
+	return false
+}
+
+func (x *ResultTable) GetFolderId() string {
+	if x != nil {
+		return x.FolderId
+	}
+	return ""
+}
+
+func (x *ResultTable) GetInventory() []byte {
+	if x != nil {
+		return x.Inventory
+	}
+	return nil
+}
+
 var File_volley_v1_companion_proto protoreflect.FileDescriptor
 
 const file_volley_v1_companion_proto_rawDesc = "" +
 	"\n" +
-	"\x19volley/v1/companion.proto\x12\tvolley.v1\"a\n" +
+	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"a\n" +
 	"\tCompanion\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.volley.v1.CompanionKindR\x04kind\x12\x14\n" +
-	"\x05paths\x18\x03 \x03(\tR\x05paths\"5\n" +
+	"\x05paths\x18\x03 \x03(\tR\x05paths\"\xac\x01\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
-	"\x06format\x18\x02 \x01(\tR\x06format*e\n" +
+	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +
+	"\x10written_by_tasks\x18\x03 \x01(\bB\x04\x80\xd3\x18\tR\x0ewrittenByTasks\x12!\n" +
+	"\tfolder_id\x18\x04 \x01(\tB\x04\x80\xd3\x18\tR\bfolderId\x12\"\n" +
+	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory*e\n" +
 	"\rCompanionKind\x12\x1e\n" +
 	"\x1aCOMPANION_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16COMPANION_KIND_RECORDS\x10\x01\x12\x18\n" +
@@ -242,6 +275,7 @@ func file_volley_v1_companion_proto_init() {
 	if File_volley_v1_companion_proto != nil {
 		return
 	}
+	file_volley_v1_format_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -6322,7 +6322,9 @@ type Child struct {
 	Terminated bool `protobuf:"varint,15,opt,name=terminated,proto3" json:"terminated,omitempty"`
 	// Set if JobSpec.stop has ended it. Its state is then SUCCEEDED, and `output` and
 	// `metric` are its last values. It ranks after the tasks that ran to their end.
-	Stopped       *EarlyStop `protobuf:"bytes,130,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Stopped *EarlyStop `protobuf:"bytes,130,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// For a done record, with ResultTable.written_by_tasks: where its rows are.
+	PartRows      *PartRows `protobuf:"bytes,530,opt,name=part_rows,json=partRows,proto3" json:"part_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6497,6 +6499,13 @@ func (x *Child) GetStopped() *EarlyStop {
 	return nil
 }
 
+func (x *Child) GetPartRows() *PartRows {
+	if x != nil {
+		return x.PartRows
+	}
+	return nil
+}
+
 // Saved is a checkpoint of a task, as the coordinator has recorded it.
 type Saved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -6638,7 +6647,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -7162,7 +7171,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\x9d\x06\n" +
+	"\x12_memory_busy_milli\"\xd0\x06\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -7191,7 +7200,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"terminated\x18\x0f \x01(\bR\n" +
 	"terminated\x12/\n" +
-	"\astopped\x18\x82\x01 \x01(\v2\x14.volley.v1.EarlyStopR\astoppedB\t\n" +
+	"\astopped\x18\x82\x01 \x01(\v2\x14.volley.v1.EarlyStopR\astopped\x121\n" +
+	"\tpart_rows\x18\x92\x04 \x01(\v2\x13.volley.v1.PartRowsR\bpartRowsB\t\n" +
 	"\a_metricB\x0f\n" +
 	"\r_reused_indexB\x0e\n" +
 	"\f_record_nameB\x0e\n" +
@@ -7377,6 +7387,7 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*OutputFile)(nil),       // 85: volley.v1.OutputFile
 	(*ScoreGroup)(nil),       // 86: volley.v1.ScoreGroup
 	(*EarlyStop)(nil),        // 87: volley.v1.EarlyStop
+	(*PartRows)(nil),         // 88: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7479,12 +7490,13 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	65,  // 97: volley.v1.Child.saving:type_name -> volley.v1.Saving
 	64,  // 98: volley.v1.Child.saved:type_name -> volley.v1.Saved
 	87,  // 99: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	10,  // 100: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	101, // [101:101] is the sub-list for method output_type
-	101, // [101:101] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	88,  // 100: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 101: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	102, // [102:102] is the sub-list for method output_type
+	102, // [102:102] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7502,6 +7514,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_notify_proto_init()
 	file_volley_v1_output_proto_init()
+	file_volley_v1_parts_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_submitter_proto_init()
