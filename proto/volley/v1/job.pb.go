@@ -6286,6 +6286,10 @@ type Child struct {
 	Attempts []*Attempt `protobuf:"bytes,3,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// JSON object: the point.
 	Params string `protobuf:"bytes,4,opt,name=params,proto3" json:"params,omitempty"`
+	// Only for records from Parquet, in ListResults: the types that the members of
+	// `params` have in their file, as JSON (see package columntype). Not set: as in
+	// the row before. Empty: they have none.
+	ParamTypes *string `protobuf:"bytes,535,opt,name=param_types,json=paramTypes,proto3,oneof" json:"param_types,omitempty"`
 	// JSON object: what the task reported. For a task that is still running, this
 	// and `metric` are its InterimResult.
 	Output string `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
@@ -6383,6 +6387,13 @@ func (x *Child) GetAttempts() []*Attempt {
 func (x *Child) GetParams() string {
 	if x != nil {
 		return x.Params
+	}
+	return ""
+}
+
+func (x *Child) GetParamTypes() string {
+	if x != nil && x.ParamTypes != nil {
+		return *x.ParamTypes
 	}
 	return ""
 }
@@ -7171,15 +7182,17 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xd0\x06\n" +
+	"\x12_memory_busy_milli\"\x87\a\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
 	"\battempts\x18\x03 \x03(\v2\x12.volley.v1.AttemptR\battempts\x12\x16\n" +
-	"\x06params\x18\x04 \x01(\tR\x06params\x12\x16\n" +
+	"\x06params\x18\x04 \x01(\tR\x06params\x12%\n" +
+	"\vparam_types\x18\x97\x04 \x01(\tH\x00R\n" +
+	"paramTypes\x88\x01\x01\x12\x16\n" +
 	"\x06output\x18\x05 \x01(\tR\x06output\x12+\n" +
 	"\x05files\x18d \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x1b\n" +
-	"\x06metric\x18\x06 \x01(\x01H\x00R\x06metric\x88\x01\x01\x127\n" +
+	"\x06metric\x18\x06 \x01(\x01H\x01R\x06metric\x88\x01\x01\x127\n" +
 	"\vscore_group\x18\x88\x04 \x01(\v2\x15.volley.v1.ScoreGroupR\n" +
 	"scoreGroup\x12\x1f\n" +
 	"\vreused_from\x18\a \x01(\tR\n" +
@@ -7192,16 +7205,17 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06saving\x18\n" +
 	" \x01(\v2\x11.volley.v1.SavingR\x06saving\x12&\n" +
 	"\x05saved\x18\v \x01(\v2\x10.volley.v1.SavedR\x05saved\x12&\n" +
-	"\freused_index\x18\f \x01(\x04H\x01R\vreusedIndex\x88\x01\x01\x12$\n" +
-	"\vrecord_name\x18\r \x01(\tH\x02R\n" +
+	"\freused_index\x18\f \x01(\x04H\x02R\vreusedIndex\x88\x01\x01\x12$\n" +
+	"\vrecord_name\x18\r \x01(\tH\x03R\n" +
 	"recordName\x88\x01\x01\x12$\n" +
-	"\vrecord_task\x18\x0e \x01(\x04H\x03R\n" +
+	"\vrecord_task\x18\x0e \x01(\x04H\x04R\n" +
 	"recordTask\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"terminated\x18\x0f \x01(\bR\n" +
 	"terminated\x12/\n" +
 	"\astopped\x18\x82\x01 \x01(\v2\x14.volley.v1.EarlyStopR\astopped\x121\n" +
-	"\tpart_rows\x18\x92\x04 \x01(\v2\x13.volley.v1.PartRowsR\bpartRowsB\t\n" +
+	"\tpart_rows\x18\x92\x04 \x01(\v2\x13.volley.v1.PartRowsR\bpartRowsB\x0e\n" +
+	"\f_param_typesB\t\n" +
 	"\a_metricB\x0f\n" +
 	"\r_reused_indexB\x0e\n" +
 	"\f_record_nameB\x0e\n" +
