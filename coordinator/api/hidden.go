@@ -29,7 +29,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits",
-		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned",
+		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "stage_times",
 	},
 	"Event": {
 		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
@@ -58,6 +58,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"CheckpointSource": everyField, "Counts": everyField, "Dependency": everyField, "GpuRequest": everyField, "GpuUsage": everyField,
 	"ImageWait": everyField, "Interruptions": everyField, "Label": everyField, "Money": everyField, "NodeImage": everyField,
 	"Placement": everyField, "RecordCounts": everyField, "Resources": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
+	"StageTimes": everyField,
 }
 
 func isPublic(f protoreflect.FieldDescriptor) bool {

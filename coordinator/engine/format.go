@@ -62,6 +62,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if state.HasReads(e.GetWorkerReport()) && mayWrite(j, state.FormatReads) != nil {
 		state.DropReads(e.GetWorkerReport())
 	}
+	if state.HasStageTimes(e.GetWorkerReport()) && mayWrite(j, state.FormatStageTimes) != nil {
+		state.DropStageTimes(e.GetWorkerReport())
+	}
 	if tracksReads(specWithNamesOf(e)) && mayWrite(j, state.FormatReads) != nil {
 		dropReadTracking(e)
 	}

@@ -105,6 +105,9 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		if HasReads(r) {
 			return FormatReads
 		}
+		if HasStageTimes(r) {
+			return FormatStageTimes
+		}
 		if hasPostponed(r) {
 			return FormatWaits
 		}

@@ -1092,7 +1092,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
-		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
+		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, StageTimes: j.stageTimes, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Pinned: j.Pinned, Records: j.RecordCounts(),
 		Definition: j.Spec.GetOrigin().GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
 	}
@@ -1236,7 +1236,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason, CancelledBy: j.cancelledBy, Preempted: j.preempted, PreemptedFor: j.preemptedFor,
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
-		TaskUs: j.taskUS, Attempts: j.attempts, Reads: j.reads, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
+		TaskUs: j.taskUS, StageTimes: j.stageTimes, Attempts: j.attempts, Reads: j.reads, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
 		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Pinned: j.Pinned, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
@@ -1269,7 +1269,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
 		jobStats: jobStats{
-			taskUS: m.GetTaskUs(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
+			taskUS: m.GetTaskUs(), stageTimes: m.GetStageTimes(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
 			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),
 			preempted: m.GetPreempted(), preemptedFor: m.GetPreemptedFor(),
 			cost: money{m.GetCost(), m.GetCostAgain(), m.GetPricedUs()}, timedSaves: m.GetTimedSaves(), savingMS: m.GetSavingMs(),

@@ -29,6 +29,9 @@ type jobStats struct {
 
 	// timedSaves counts the checkpoints with a reported duration; savingMS is the sum of those.
 	timedSaves, savingMS uint64
+
+	// stageTimes is replaced and never changed, since copies of the job share it.
+	stageTimes *volleyv1.StageTimes
 }
 
 // Saves returns the number of checkpoints with a known duration, and their mean duration.

@@ -61,6 +61,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		recordReads(rr.jobs, j, lr)
 		applyRecordReports(j, l, lr, repeated, rr.step.now)
 		recordHistories(rr.jobs, j, l, lr)
+		recordStageTimes(j, l, lr)
 		postponed := heldPostponed(lr, l)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {

@@ -199,6 +199,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatReads {
 		DropReads(e.GetWorkerReport())
 	}
+	if stamp < FormatStageTimes {
+		DropStageTimes(e.GetWorkerReport())
+	}
 	if stamp < FormatHistories {
 		DropHistories(e.GetWorkerReport())
 	}

@@ -114,6 +114,21 @@ func (n *leaseNews) addHistory(u *volleyv1.HistoryUpdate) {
 	}
 }
 
+// addStageTimes adds the times of a task, which may be nil.
+func (n *leaseNews) addStageTimes(more *volleyv1.StageTimes) {
+	if more == nil {
+		return
+	}
+	if n.report.StageTimes == nil {
+		n.report.StageTimes = &volleyv1.StageTimes{}
+	}
+	sum := n.report.StageTimes
+	sum.ReadingUs += more.GetReadingUs()
+	sum.PreparingUs += more.GetPreparingUs()
+	sum.ModelUs += more.GetModelUs()
+	sum.WritingUs += more.GetWritingUs()
+}
+
 // addReads adds the paths of a record, which may be nil, that come after those reported, and counts them.
 func (n *leaseNews) addReads(all *volleyv1.Reads, reported *int) {
 	if all == nil {

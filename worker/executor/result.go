@@ -38,6 +38,8 @@ type Result struct {
 	gpu core.GPUUse
 	// reads is as in core.Result.
 	reads *volleyv1.Reads
+	// stageTimes is as in core.Result.
+	stageTimes *volleyv1.StageTimes
 	// history has the metrics of the attempt; nil: none.
 	history *volleyv1.HistoryUpdate
 	// parts has the results of a fused task that failed and was bisected. If it is empty, all indexes have
@@ -89,6 +91,7 @@ func (r *Result) ToReport(to *core.Result) {
 	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
 	to.History, to.Pause, to.Unstarted = r.history, r.pause, r.unstarted
 	to.Reads = r.reads
+	to.StageTimes = r.stageTimes
 	if len(r.parts) > 0 {
 		to.Parts = make([]core.PartResult, len(r.parts))
 		for i := range r.parts {

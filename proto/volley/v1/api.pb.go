@@ -3302,6 +3302,8 @@ type ListResultsRequest struct {
 	Follow bool `protobuf:"varint,120,opt,name=follow,proto3" json:"follow,omitempty"`
 	// With `follow` and `records`, for a caller that has the records: they are not
 	// read, so rows lack params, metric and the destinations of files.
+	// With ResultTable.written_by_tasks it needs no `follow`, and failed records
+	// keep their params. The params of such a job never have fields above 1 KiB.
 	OnlyOutputs bool `protobuf:"varint,400,opt,name=only_outputs,json=onlyOutputs,proto3" json:"only_outputs,omitempty"`
 	// Tasks or records before this one are left out. Not with RESULT_ORDER_METRIC.
 	FirstIndex uint64 `protobuf:"varint,360,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`

@@ -5277,8 +5277,10 @@ type Job struct {
 	Best   *Best   `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
 	Metric *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Sum of the durations of recorded attempts, in milliseconds.
-	TaskMs    uint64 `protobuf:"varint,18,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
-	Cancelled bool   `protobuf:"varint,19,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	TaskMs uint64 `protobuf:"varint,18,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
+	// The sum over the recorded attempts. Unset: none has reported any.
+	StageTimes *StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
+	Cancelled  bool        `protobuf:"varint,19,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Attempts ended so far, including retries.
 	FinishedAttempts uint64 `protobuf:"varint,20,opt,name=finished_attempts,json=finishedAttempts,proto3" json:"finished_attempts,omitempty"`
 	// For a multi-node job: the nodes of its current or last attempt, the ranks
@@ -5498,6 +5500,13 @@ func (x *Job) GetTaskMs() uint64 {
 		return x.TaskMs
 	}
 	return 0
+}
+
+func (x *Job) GetStageTimes() *StageTimes {
+	if x != nil {
+		return x.StageTimes
+	}
+	return nil
 }
 
 func (x *Job) GetCancelled() bool {
@@ -6658,7 +6667,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -7063,7 +7072,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xff\v\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xb8\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7087,7 +7096,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06labels\x18\x0f \x03(\v2\x10.volley.v1.LabelR\x06labels\x12#\n" +
 	"\x04best\x18\x10 \x01(\v2\x0f.volley.v1.BestR\x04best\x12)\n" +
 	"\x06metric\x18\x11 \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x17\n" +
-	"\atask_ms\x18\x12 \x01(\x04R\x06taskMs\x12\x1c\n" +
+	"\atask_ms\x18\x12 \x01(\x04R\x06taskMs\x127\n" +
+	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesR\n" +
+	"stageTimes\x12\x1c\n" +
 	"\tcancelled\x18\x13 \x01(\bR\tcancelled\x12+\n" +
 	"\x11finished_attempts\x18\x14 \x01(\x04R\x10finishedAttempts\x12\x14\n" +
 	"\x05nodes\x18\x15 \x01(\rR\x05nodes\x12$\n" +
@@ -7396,12 +7407,13 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Grow)(nil),             // 80: volley.v1.Grow
 	(Score)(0),               // 81: volley.v1.Score
 	(InputRole)(0),           // 82: volley.v1.InputRole
-	(*ImageWait)(nil),        // 83: volley.v1.ImageWait
-	(*Wait)(nil),             // 84: volley.v1.Wait
-	(*OutputFile)(nil),       // 85: volley.v1.OutputFile
-	(*ScoreGroup)(nil),       // 86: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),        // 87: volley.v1.EarlyStop
-	(*PartRows)(nil),         // 88: volley.v1.PartRows
+	(*StageTimes)(nil),       // 83: volley.v1.StageTimes
+	(*ImageWait)(nil),        // 84: volley.v1.ImageWait
+	(*Wait)(nil),             // 85: volley.v1.Wait
+	(*OutputFile)(nil),       // 86: volley.v1.OutputFile
+	(*ScoreGroup)(nil),       // 87: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),        // 88: volley.v1.EarlyStop
+	(*PartRows)(nil),         // 89: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7490,27 +7502,28 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 83: volley.v1.Job.labels:type_name -> volley.v1.Label
 	60,  // 84: volley.v1.Job.best:type_name -> volley.v1.Best
 	52,  // 85: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	59,  // 86: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	58,  // 87: volley.v1.Job.cost:type_name -> volley.v1.Money
-	57,  // 88: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	83,  // 89: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	72,  // 90: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	84,  // 91: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	62,  // 92: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 93: volley.v1.Child.state:type_name -> volley.v1.JobState
-	61,  // 94: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	85,  // 95: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	86,  // 96: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	65,  // 97: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	64,  // 98: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	87,  // 99: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	88,  // 100: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 101: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	102, // [102:102] is the sub-list for method output_type
-	102, // [102:102] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	83,  // 86: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	59,  // 87: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	58,  // 88: volley.v1.Job.cost:type_name -> volley.v1.Money
+	57,  // 89: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	84,  // 90: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	72,  // 91: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	85,  // 92: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	62,  // 93: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 94: volley.v1.Child.state:type_name -> volley.v1.JobState
+	61,  // 95: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	86,  // 96: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	87,  // 97: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	65,  // 98: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	64,  // 99: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	88,  // 100: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	89,  // 101: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 102: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	103, // [103:103] is the sub-list for method output_type
+	103, // [103:103] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7531,6 +7544,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_parts_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_reads_proto_init()
+	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_submitter_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()

@@ -1838,7 +1838,9 @@ type LeaseReport struct {
 	Postponed []*PostponedTasks `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	// With Provenance.tracking: what the job has used on this node, less what this
 	// lease has reported before. Unset beside results or checkpoints: not known.
-	Reads         *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	Reads *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	// The sum over the tasks in `finished`. Unset: none has reported any.
+	StageTimes    *StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2107,6 +2109,13 @@ func (x *LeaseReport) GetPostponed() []*PostponedTasks {
 func (x *LeaseReport) GetReads() *Reads {
 	if x != nil {
 		return x.Reads
+	}
+	return nil
+}
+
+func (x *LeaseReport) GetStageTimes() *StageTimes {
+	if x != nil {
+		return x.StageTimes
 	}
 	return nil
 }
@@ -4023,7 +4032,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4171,7 +4180,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xf6\b\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xb5\t\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4211,7 +4220,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\x12=\n" +
 	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\x12>\n" +
 	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
-	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\"\x98\x01\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x12=\n" +
+	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
+	"stageTimes\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
@@ -4468,16 +4479,17 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*ImageSupport)(nil),     // 47: volley.v1.ImageSupport
 	(*PostponedTasks)(nil),   // 48: volley.v1.PostponedTasks
 	(*Reads)(nil),            // 49: volley.v1.Reads
-	(*PermitResponse)(nil),   // 50: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 51: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 52: volley.v1.ImagePull
-	(*Pauses)(nil),           // 53: volley.v1.Pauses
-	(*EnvVar)(nil),           // 54: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 55: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 56: volley.v1.AddedRecord
-	(LogStream)(0),           // 57: volley.v1.LogStream
-	(*LogQuery)(nil),         // 58: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 59: volley.v1.RereadRequest
+	(*StageTimes)(nil),       // 50: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 51: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 52: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 53: volley.v1.ImagePull
+	(*Pauses)(nil),           // 54: volley.v1.Pauses
+	(*EnvVar)(nil),           // 55: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 56: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 57: volley.v1.AddedRecord
+	(LogStream)(0),           // 58: volley.v1.LogStream
+	(*LogQuery)(nil),         // 59: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 60: volley.v1.RereadRequest
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4512,46 +4524,47 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	43, // 29: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
 	48, // 30: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
 	49, // 31: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	32, // 32: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	33, // 33: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	34, // 34: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	36, // 35: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	37, // 36: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	31, // 37: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	23, // 38: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	21, // 39: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	50, // 40: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	20, // 41: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 42: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	51, // 43: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	52, // 44: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	53, // 45: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	22, // 46: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	24, // 47: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	28, // 48: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	54, // 49: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	30, // 50: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	55, // 51: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	54, // 52: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	35, // 53: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	18, // 54: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	56, // 55: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	57, // 56: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	57, // 57: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	58, // 58: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	59, // 59: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	57, // 60: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 61: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	27, // 62: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	25, // 63: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	19, // 64: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	29, // 65: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	26, // 66: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	64, // [64:67] is the sub-list for method output_type
-	61, // [61:64] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	50, // 32: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	32, // 33: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	33, // 34: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	34, // 35: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	36, // 36: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	37, // 37: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	31, // 38: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	23, // 39: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	21, // 40: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	51, // 41: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	20, // 42: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 43: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	52, // 44: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	53, // 45: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	54, // 46: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	22, // 47: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	24, // 48: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	28, // 49: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	55, // 50: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	30, // 51: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	56, // 52: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	55, // 53: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	35, // 54: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	18, // 55: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	57, // 56: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	58, // 57: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	58, // 58: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	59, // 59: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	60, // 60: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	58, // 61: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 62: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	27, // 63: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	25, // 64: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	19, // 65: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	29, // 66: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	26, // 67: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	65, // [65:68] is the sub-list for method output_type
+	62, // [62:65] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4568,6 +4581,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_reread_proto_init()
+	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_worker_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[17].OneofWrappers = []any{}

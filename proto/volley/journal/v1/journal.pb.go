@@ -5265,7 +5265,8 @@ type SnapshotJob struct {
 	OtherReasons *SnapshotCancelReasons `protobuf:"bytes,52,opt,name=other_reasons,json=otherReasons,proto3" json:"other_reasons,omitempty"`
 	Postponed    []*v1.PostponedTasks   `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	// Sorted by path, each once.
-	Reads         *v1.Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	Reads         *v1.Reads      `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	StageTimes    *v1.StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5695,6 +5696,13 @@ func (x *SnapshotJob) GetPostponed() []*v1.PostponedTasks {
 func (x *SnapshotJob) GetReads() *v1.Reads {
 	if x != nil {
 		return x.Reads
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetStageTimes() *v1.StageTimes {
+	if x != nil {
+		return x.StageTimes
 	}
 	return nil
 }
@@ -6707,7 +6715,7 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc7\x1f\n" +
@@ -7110,7 +7118,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xcb\x0f\n" +
+	"\f_deadline_ms\"\x8a\x10\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -7179,7 +7187,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rpreempted_for\x183 \x01(\x04B\x04\x80\xd3\x18\aR\fpreemptedFor\x12S\n" +
 	"\rother_reasons\x184 \x01(\v2(.volley.journal.v1.SnapshotCancelReasonsB\x04\x80\xd3\x18\aR\fotherReasons\x12>\n" +
 	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
-	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\"\x95\x01\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x12=\n" +
+	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
+	"stageTimes\"\x95\x01\n" +
 	"\x15SnapshotCancelReasons\x12\x1a\n" +
 	"\x05tasks\x18\x01 \x03(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1e\n" +
 	"\areasons\x18\x02 \x03(\tB\x04\x80\xd3\x18\aR\areasons\x12\x1a\n" +
@@ -7402,8 +7412,9 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.Device)(nil),             // 107: volley.v1.Device
 	(*v1.PostponedTasks)(nil),     // 108: volley.v1.PostponedTasks
 	(*v1.Reads)(nil),              // 109: volley.v1.Reads
-	(*SnapshotGrowth)(nil),        // 110: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 111: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.StageTimes)(nil),         // 110: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 111: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 112: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -7534,16 +7545,17 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	52,  // 125: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
 	108, // 126: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
 	109, // 127: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	110, // 128: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	57,  // 129: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	111, // 130: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	59,  // 131: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	59,  // 132: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	133, // [133:133] is the sub-list for method output_type
-	133, // [133:133] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	110, // 128: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	111, // 129: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	57,  // 130: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	112, // 131: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	59,  // 132: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	59,  // 133: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	134, // [134:134] is the sub-list for method output_type
+	134, // [134:134] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
