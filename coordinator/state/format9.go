@@ -15,7 +15,7 @@ func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 || c.GetWholeDir() || c.GetRank0Saves() {
 		return true
 	}
-	return sharding.SweepFeatureOfFormat9(spec) != "" ||
+	return sharding.SweepFeatureOfFormat9(spec) != "" || sharding.MapFeatureOfFormat9(spec) != "" ||
 		spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED ||
 		sharding.HasFormatsForFalse(spec)
 }

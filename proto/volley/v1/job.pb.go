@@ -352,6 +352,9 @@ const (
 	// A workbook of Excel, only until the client has read it: a job has the rows
 	// of its sheet as JSONL.
 	MapFormat_MAP_FORMAT_XLSX MapFormat = 8
+	// Tar files, in which successive members with the same name up to the first
+	// dot are one record. Needs Hello.knows_format9.
+	MapFormat_MAP_FORMAT_WEBDATASET MapFormat = 9
 )
 
 // Enum value maps for MapFormat.
@@ -366,6 +369,7 @@ var (
 		6: "MAP_FORMAT_JSON",
 		7: "MAP_FORMAT_PARQUET",
 		8: "MAP_FORMAT_XLSX",
+		9: "MAP_FORMAT_WEBDATASET",
 	}
 	MapFormat_value = map[string]int32{
 		"MAP_FORMAT_UNSPECIFIED": 0,
@@ -377,6 +381,7 @@ var (
 		"MAP_FORMAT_JSON":        6,
 		"MAP_FORMAT_PARQUET":     7,
 		"MAP_FORMAT_XLSX":        8,
+		"MAP_FORMAT_WEBDATASET":  9,
 	}
 )
 
@@ -3571,7 +3576,20 @@ type Map struct {
 	// JSON object a line, and prints one row a line, in the same order.
 	ServeLines bool `protobuf:"varint,11,opt,name=serve_lines,json=serveLines,proto3" json:"serve_lines,omitempty"`
 	// Not set: the map has the records of `data` only.
-	Grow          *Grow `protobuf:"bytes,150,opt,name=grow,proto3" json:"grow,omitempty"`
+	Grow *Grow `protobuf:"bytes,150,opt,name=grow,proto3" json:"grow,omitempty"`
+	// With `serve` and without `shard`: tasks get a multiple of so many records.
+	// 0: any number. This and the following need Hello.knows_format9.
+	Batch uint32 `protobuf:"varint,12,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The only columns that are read, and that identify a record. Empty: all.
+	Columns []string `protobuf:"bytes,13,rep,name=columns,proto3" json:"columns,omitempty"`
+	// The program reads columns with one type each, which DataSet.schema states.
+	// Without `format`, the endings of the files say what a record is.
+	Typed bool `protobuf:"varint,14,opt,name=typed,proto3" json:"typed,omitempty"`
+	// A table is copied to blobs whatever its size.
+	Copy bool `protobuf:"varint,15,opt,name=copy,proto3" json:"copy,omitempty"`
+	// A file with one path, glob or URL in each line. Once it is read, `over` is
+	// the first of them. Empty: `over` names all data.
+	OverList      string `protobuf:"bytes,16,opt,name=over_list,json=overList,proto3" json:"over_list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3697,6 +3715,41 @@ func (x *Map) GetGrow() *Grow {
 	return nil
 }
 
+func (x *Map) GetBatch() uint32 {
+	if x != nil {
+		return x.Batch
+	}
+	return 0
+}
+
+func (x *Map) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *Map) GetTyped() bool {
+	if x != nil {
+		return x.Typed
+	}
+	return false
+}
+
+func (x *Map) GetCopy() bool {
+	if x != nil {
+		return x.Copy
+	}
+	return false
+}
+
+func (x *Map) GetOverList() string {
+	if x != nil {
+		return x.OverList
+	}
+	return ""
+}
+
 // DataSet describes the records of a map. What grows with them is in blobs,
 // named by their SHA-256, so that it is stored once for all jobs that have it.
 // Records are numbered from 0, in the order of the files and within each file.
@@ -3731,8 +3784,11 @@ type DataSet struct {
 	// Tasks get numbers of records as parameters that an older worker would write
 	// in another way, such as 1 for 1.0. Needs Hello.knows_format8.
 	WrittenNumbers bool `protobuf:"varint,20,opt,name=written_numbers,json=writtenNumbers,proto3" json:"written_numbers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What programs that read the data themselves are told about its columns, as
+	// JSON of at most 1 MiB. Set with Map.typed, and for WebDataset.
+	Schema        string `protobuf:"bytes,12,opt,name=schema,proto3" json:"schema,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DataSet) Reset() {
@@ -3847,6 +3903,13 @@ func (x *DataSet) GetWrittenNumbers() bool {
 		return x.WrittenNumbers
 	}
 	return false
+}
+
+func (x *DataSet) GetSchema() string {
+	if x != nil {
+		return x.Schema
+	}
+	return ""
 }
 
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
@@ -6924,7 +6987,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xea\x03\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xff\x04\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -6940,7 +7003,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\x12%\n" +
 	"\vserve_lines\x18\v \x01(\bB\x04\x80\xd3\x18\aR\n" +
 	"serveLines\x12*\n" +
-	"\x04grow\x18\x96\x01 \x01(\v2\x0f.volley.v1.GrowB\x04\x80\xd3\x18\bR\x04grow\"\x86\x04\n" +
+	"\x04grow\x18\x96\x01 \x01(\v2\x0f.volley.v1.GrowB\x04\x80\xd3\x18\bR\x04grow\x12\x1a\n" +
+	"\x05batch\x18\f \x01(\rB\x04\x80\xd3\x18\tR\x05batch\x12\x1e\n" +
+	"\acolumns\x18\r \x03(\tB\x04\x80\xd3\x18\tR\acolumns\x12\x1a\n" +
+	"\x05typed\x18\x0e \x01(\bB\x04\x80\xd3\x18\tR\x05typed\x12\x18\n" +
+	"\x04copy\x18\x0f \x01(\bB\x04\x80\xd3\x18\tR\x04copy\x12!\n" +
+	"\tover_list\x18\x10 \x01(\tB\x04\x80\xd3\x18\tR\boverList\"\xa4\x04\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -6957,7 +7025,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	" \x03(\v2\x16.volley.v1.EarlierRowsB\x04\x80\xd3\x18\aR\vearlierRows\x12%\n" +
 	"\vshared_path\x18\v \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"sharedPath\x12-\n" +
-	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\"M\n" +
+	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\x12\x1c\n" +
+	"\x06schema\x18\f \x01(\tB\x04\x80\xd3\x18\tR\x06schema\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
@@ -7272,7 +7341,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05Scale\x12\x15\n" +
 	"\x11SCALE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCALE_LINEAR\x10\x01\x12\r\n" +
-	"\tSCALE_LOG\x10\x02*\xd3\x01\n" +
+	"\tSCALE_LOG\x10\x02*\xee\x01\n" +
 	"\tMapFormat\x12\x1a\n" +
 	"\x16MAP_FORMAT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10MAP_FORMAT_LINES\x10\x01\x12\x12\n" +
@@ -7282,7 +7351,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x0eMAP_FORMAT_TSV\x10\x05\x12\x13\n" +
 	"\x0fMAP_FORMAT_JSON\x10\x06\x12\x16\n" +
 	"\x12MAP_FORMAT_PARQUET\x10\a\x12\x13\n" +
-	"\x0fMAP_FORMAT_XLSX\x10\b*I\n" +
+	"\x0fMAP_FORMAT_XLSX\x10\b\x12\x19\n" +
+	"\x15MAP_FORMAT_WEBDATASET\x10\t*I\n" +
 	"\aOnError\x12\x18\n" +
 	"\x14ON_ERROR_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rON_ERROR_FAIL\x10\x01\x12\x11\n" +
