@@ -852,7 +852,10 @@ type PlanJobResponse struct {
 	// With reads_only: jobs may have Provenance.tracking and Input.role.
 	KnowsReads bool `protobuf:"varint,610,opt,name=knows_reads,json=knowsReads,proto3" json:"knows_reads,omitempty"`
 	// With reads_only: the paths for ReadTracking.states.
-	UsedInPlace   []string `protobuf:"bytes,611,rep,name=used_in_place,json=usedInPlace,proto3" json:"used_in_place,omitempty"`
+	UsedInPlace []string `protobuf:"bytes,611,rep,name=used_in_place,json=usedInPlace,proto3" json:"used_in_place,omitempty"`
+	// With ResultTable.written_by_tasks: how many rows of the table are not
+	// reused, and so will be removed from it.
+	DroppedRows   uint64 `protobuf:"varint,560,opt,name=dropped_rows,json=droppedRows,proto3" json:"dropped_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1025,6 +1028,13 @@ func (x *PlanJobResponse) GetUsedInPlace() []string {
 		return x.UsedInPlace
 	}
 	return nil
+}
+
+func (x *PlanJobResponse) GetDroppedRows() uint64 {
+	if x != nil {
+		return x.DroppedRows
+	}
+	return 0
 }
 
 // DeferredPlan says whether a deferred spec can be finished now.
@@ -6306,7 +6316,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
 	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\x12\x1e\n" +
 	"\n" +
-	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xbf\x05\n" +
+	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xe3\x05\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6333,7 +6343,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\x12 \n" +
 	"\vknows_reads\x18\xe2\x04 \x01(\bR\n" +
 	"knowsReads\x12#\n" +
-	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\"}\n" +
+	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\x12\"\n" +
+	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +

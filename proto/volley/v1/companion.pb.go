@@ -81,7 +81,9 @@ type Companion struct {
 	Job  uint64        `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	Kind CompanionKind `protobuf:"varint,2,opt,name=kind,proto3,enum=volley.v1.CompanionKind" json:"kind,omitempty"`
 	// The absolute paths or s3:// URLs that it works on.
-	Paths         []string `protobuf:"bytes,3,rep,name=paths,proto3" json:"paths,omitempty"`
+	Paths []string `protobuf:"bytes,3,rep,name=paths,proto3" json:"paths,omitempty"`
+	// The job that it serves has ResultTable.written_by_tasks.
+	ForParts      bool `protobuf:"varint,560,opt,name=for_parts,json=forParts,proto3" json:"for_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,6 +139,13 @@ func (x *Companion) GetPaths() []string {
 	return nil
 }
 
+func (x *Companion) GetForParts() bool {
+	if x != nil {
+		return x.ForParts
+	}
+	return false
+}
+
 // A folder to which a job's results are written in parts while it runs.
 type ResultTable struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -150,8 +159,8 @@ type ResultTable struct {
 	// With written_by_tasks, whoever reads the map's records sets these two. The
 	// id is also in the folder, so that a node can tell whether it sees that one.
 	FolderId string `protobuf:"bytes,4,opt,name=folder_id,json=folderId,proto3" json:"folder_id,omitempty"`
-	// Which rows the folder had then, as package tablefolder encodes them. Only
-	// their records can be reused.
+	// Which rows the folder had then, as package inventory encodes them. Only
+	// their records can be reused. It is dropped when the job has been planned.
 	Inventory     []byte `protobuf:"bytes,5,opt,name=inventory,proto3" json:"inventory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -226,11 +235,12 @@ var File_volley_v1_companion_proto protoreflect.FileDescriptor
 
 const file_volley_v1_companion_proto_rawDesc = "" +
 	"\n" +
-	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"a\n" +
+	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x85\x01\n" +
 	"\tCompanion\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.volley.v1.CompanionKindR\x04kind\x12\x14\n" +
-	"\x05paths\x18\x03 \x03(\tR\x05paths\"\xac\x01\n" +
+	"\x05paths\x18\x03 \x03(\tR\x05paths\x12\"\n" +
+	"\tfor_parts\x18\xb0\x04 \x01(\bB\x04\x80\xd3\x18\tR\bforParts\"\xac\x01\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +

@@ -5394,6 +5394,9 @@ type Job struct {
 	Terminated bool `protobuf:"varint,37,opt,name=terminated,proto3" json:"terminated,omitempty"`
 	// It stays until it is unpinned, see SpaceService.PinJob.
 	Pinned bool `protobuf:"varint,340,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	// Its tasks have written parts, and PartService.ReleaseParts has not been
+	// called since: the table is not complete.
+	HasUnpublishedParts bool `protobuf:"varint,560,opt,name=has_unpublished_parts,json=hasUnpublishedParts,proto3" json:"has_unpublished_parts,omitempty"`
 	// From AwsJob.share_identifier.
 	ShareIdentifier string `protobuf:"bytes,38,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
 	// For what tasks wait, most tasks first; at most 8.
@@ -5743,6 +5746,13 @@ func (x *Job) GetTerminated() bool {
 func (x *Job) GetPinned() bool {
 	if x != nil {
 		return x.Pinned
+	}
+	return false
+}
+
+func (x *Job) GetHasUnpublishedParts() bool {
+	if x != nil {
+		return x.HasUnpublishedParts
 	}
 	return false
 }
@@ -7141,7 +7151,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xb8\f\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xed\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7199,7 +7209,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"terminated\x18% \x01(\bR\n" +
 	"terminated\x12\x17\n" +
-	"\x06pinned\x18\xd4\x02 \x01(\bR\x06pinned\x12)\n" +
+	"\x06pinned\x18\xd4\x02 \x01(\bR\x06pinned\x123\n" +
+	"\x15has_unpublished_parts\x18\xb0\x04 \x01(\bR\x13hasUnpublishedParts\x12)\n" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +

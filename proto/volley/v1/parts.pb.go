@@ -21,6 +21,264 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type FollowPartsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowPartsRequest) Reset() {
+	*x = FollowPartsRequest{}
+	mi := &file_volley_v1_parts_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowPartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowPartsRequest) ProtoMessage() {}
+
+func (x *FollowPartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowPartsRequest.ProtoReflect.Descriptor instead.
+func (*FollowPartsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *FollowPartsRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+type FollowPartsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A part may come several times, with other rows.
+	Parts []*PartSelection `protobuf:"bytes,1,rep,name=parts,proto3" json:"parts,omitempty"`
+	// The earlier messages are void, because a record has got other rows.
+	StartsOver bool `protobuf:"varint,2,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
+	// The messages so far have the rows of all records that were done at one time.
+	CaughtUp      bool `protobuf:"varint,3,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowPartsResponse) Reset() {
+	*x = FollowPartsResponse{}
+	mi := &file_volley_v1_parts_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowPartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowPartsResponse) ProtoMessage() {}
+
+func (x *FollowPartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowPartsResponse.ProtoReflect.Descriptor instead.
+func (*FollowPartsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FollowPartsResponse) GetParts() []*PartSelection {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *FollowPartsResponse) GetStartsOver() bool {
+	if x != nil {
+		return x.StartsOver
+	}
+	return false
+}
+
+func (x *FollowPartsResponse) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
+}
+
+// PartSelection names rows of one part. Part and digest are as in PartRows.
+type PartSelection struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Part   uint64                 `protobuf:"fixed64,1,opt,name=part,proto3" json:"part,omitempty"`
+	Digest []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Pairs of first row and count, in no order.
+	Rows []uint64 `protobuf:"varint,3,rep,packed,name=rows,proto3" json:"rows,omitempty"`
+	// The lowest number among their records.
+	FirstRecord   uint64 `protobuf:"varint,4,opt,name=first_record,json=firstRecord,proto3" json:"first_record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartSelection) Reset() {
+	*x = PartSelection{}
+	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartSelection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartSelection) ProtoMessage() {}
+
+func (x *PartSelection) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartSelection.ProtoReflect.Descriptor instead.
+func (*PartSelection) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PartSelection) GetPart() uint64 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *PartSelection) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *PartSelection) GetRows() []uint64 {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *PartSelection) GetFirstRecord() uint64 {
+	if x != nil {
+		return x.FirstRecord
+	}
+	return 0
+}
+
+type ReleasePartsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleasePartsRequest) Reset() {
+	*x = ReleasePartsRequest{}
+	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleasePartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleasePartsRequest) ProtoMessage() {}
+
+func (x *ReleasePartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleasePartsRequest.ProtoReflect.Descriptor instead.
+func (*ReleasePartsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReleasePartsRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+type ReleasePartsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleasePartsResponse) Reset() {
+	*x = ReleasePartsResponse{}
+	mi := &file_volley_v1_parts_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleasePartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleasePartsResponse) ProtoMessage() {}
+
+func (x *ReleasePartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleasePartsResponse.ProtoReflect.Descriptor instead.
+func (*ReleasePartsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{4}
+}
+
 // PartRows are successive rows of a Parquet file that a task has written for
 // ResultTable.written_by_tasks. They are numbered from 0, as the task wrote them.
 type PartRows struct {
@@ -38,7 +296,7 @@ type PartRows struct {
 
 func (x *PartRows) Reset() {
 	*x = PartRows{}
-	mi := &file_volley_v1_parts_proto_msgTypes[0]
+	mi := &file_volley_v1_parts_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +308,7 @@ func (x *PartRows) String() string {
 func (*PartRows) ProtoMessage() {}
 
 func (x *PartRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_parts_proto_msgTypes[0]
+	mi := &file_volley_v1_parts_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +321,7 @@ func (x *PartRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRows.ProtoReflect.Descriptor instead.
 func (*PartRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_parts_proto_rawDescGZIP(), []int{0}
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PartRows) GetPart() uint64 {
@@ -98,12 +356,30 @@ var File_volley_v1_parts_proto protoreflect.FileDescriptor
 
 const file_volley_v1_parts_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/parts.proto\x12\tvolley.v1\"g\n" +
+	"\x15volley/v1/parts.proto\x12\tvolley.v1\"+\n" +
+	"\x12FollowPartsRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x83\x01\n" +
+	"\x13FollowPartsResponse\x12.\n" +
+	"\x05parts\x18\x01 \x03(\v2\x18.volley.v1.PartSelectionR\x05parts\x12\x1f\n" +
+	"\vstarts_over\x18\x02 \x01(\bR\n" +
+	"startsOver\x12\x1b\n" +
+	"\tcaught_up\x18\x03 \x01(\bR\bcaughtUp\"r\n" +
+	"\rPartSelection\x12\x12\n" +
+	"\x04part\x18\x01 \x01(\x06R\x04part\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
+	"\x04rows\x18\x03 \x03(\x04R\x04rows\x12!\n" +
+	"\ffirst_record\x18\x04 \x01(\x04R\vfirstRecord\",\n" +
+	"\x13ReleasePartsRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x16\n" +
+	"\x14ReleasePartsResponse\"g\n" +
 	"\bPartRows\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\x06R\x04part\x12\x1b\n" +
 	"\tfirst_row\x18\x02 \x01(\x04R\bfirstRow\x12\x12\n" +
 	"\x04rows\x18\x03 \x01(\x04R\x04rows\x12\x16\n" +
-	"\x06digest\x18\x04 \x01(\fR\x06digestB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x06digest\x18\x04 \x01(\fR\x06digest2\xb8\x01\n" +
+	"\vPartService\x12S\n" +
+	"\vFollowParts\x12\x1d.volley.v1.FollowPartsRequest\x1a\x1e.volley.v1.FollowPartsResponse\"\x03\x90\x02\x010\x01\x12T\n" +
+	"\fReleaseParts\x12\x1e.volley.v1.ReleasePartsRequest\x1a\x1f.volley.v1.ReleasePartsResponse\"\x03\x90\x02\x02B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_parts_proto_rawDescOnce sync.Once
@@ -117,16 +393,26 @@ func file_volley_v1_parts_proto_rawDescGZIP() []byte {
 	return file_volley_v1_parts_proto_rawDescData
 }
 
-var file_volley_v1_parts_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_volley_v1_parts_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_volley_v1_parts_proto_goTypes = []any{
-	(*PartRows)(nil), // 0: volley.v1.PartRows
+	(*FollowPartsRequest)(nil),   // 0: volley.v1.FollowPartsRequest
+	(*FollowPartsResponse)(nil),  // 1: volley.v1.FollowPartsResponse
+	(*PartSelection)(nil),        // 2: volley.v1.PartSelection
+	(*ReleasePartsRequest)(nil),  // 3: volley.v1.ReleasePartsRequest
+	(*ReleasePartsResponse)(nil), // 4: volley.v1.ReleasePartsResponse
+	(*PartRows)(nil),             // 5: volley.v1.PartRows
 }
 var file_volley_v1_parts_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: volley.v1.FollowPartsResponse.parts:type_name -> volley.v1.PartSelection
+	0, // 1: volley.v1.PartService.FollowParts:input_type -> volley.v1.FollowPartsRequest
+	3, // 2: volley.v1.PartService.ReleaseParts:input_type -> volley.v1.ReleasePartsRequest
+	1, // 3: volley.v1.PartService.FollowParts:output_type -> volley.v1.FollowPartsResponse
+	4, // 4: volley.v1.PartService.ReleaseParts:output_type -> volley.v1.ReleasePartsResponse
+	3, // [3:5] is the sub-list for method output_type
+	1, // [1:3] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_parts_proto_init() }
@@ -140,9 +426,9 @@ func file_volley_v1_parts_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_parts_proto_rawDesc), len(file_volley_v1_parts_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   0,
+			NumServices:   1,
 		},
 		GoTypes:           file_volley_v1_parts_proto_goTypes,
 		DependencyIndexes: file_volley_v1_parts_proto_depIdxs,

@@ -100,6 +100,7 @@ type Entry struct {
 	//	*Entry_TakeBack
 	//	*Entry_Purge
 	//	*Entry_JobPin
+	//	*Entry_ReleaseParts
 	//	*Entry_WorkerDrain
 	//	*Entry_Init
 	//	*Entry_SkipNumbers
@@ -301,6 +302,15 @@ func (x *Entry) GetJobPin() *JobPin {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_JobPin); ok {
 			return x.JobPin
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetReleaseParts() *ReleaseParts {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ReleaseParts); ok {
+			return x.ReleaseParts
 		}
 	}
 	return nil
@@ -799,6 +809,10 @@ type Entry_JobPin struct {
 	JobPin *JobPin `protobuf:"bytes,340,opt,name=job_pin,json=jobPin,proto3,oneof"`
 }
 
+type Entry_ReleaseParts struct {
+	ReleaseParts *ReleaseParts `protobuf:"bytes,560,opt,name=release_parts,json=releaseParts,proto3,oneof"`
+}
+
 type Entry_WorkerDrain struct {
 	WorkerDrain *WorkerDrain `protobuf:"bytes,12,opt,name=worker_drain,json=workerDrain,proto3,oneof"`
 }
@@ -1027,6 +1041,8 @@ func (*Entry_TakeBack) isEntry_Op() {}
 func (*Entry_Purge) isEntry_Op() {}
 
 func (*Entry_JobPin) isEntry_Op() {}
+
+func (*Entry_ReleaseParts) isEntry_Op() {}
 
 func (*Entry_WorkerDrain) isEntry_Op() {}
 
@@ -3873,6 +3889,51 @@ func (x *TakeBack) GetRuns() []uint64 {
 	return nil
 }
 
+// ReleaseParts says that a job's table has all the parts that its tasks wrote.
+type ReleaseParts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseParts) Reset() {
+	*x = ReleaseParts{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseParts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseParts) ProtoMessage() {}
+
+func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseParts.ProtoReflect.Descriptor instead.
+func (*ReleaseParts) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ReleaseParts) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
 // JobPin sets whether a job is kept from being purged.
 type JobPin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3884,7 +3945,7 @@ type JobPin struct {
 
 func (x *JobPin) Reset() {
 	*x = JobPin{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3896,7 +3957,7 @@ func (x *JobPin) String() string {
 func (*JobPin) ProtoMessage() {}
 
 func (x *JobPin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3909,7 +3970,7 @@ func (x *JobPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
 func (*JobPin) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobPin) GetJob() uint64 {
@@ -3939,7 +4000,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4012,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4025,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4023,7 +4084,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4096,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4109,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4507,7 +4568,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4580,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4593,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4587,7 +4648,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4660,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +4673,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4692,7 +4753,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4765,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4717,7 +4778,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4825,7 +4886,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4898,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4911,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -4933,7 +4994,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5006,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5019,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5012,7 +5073,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5085,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5098,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5058,7 +5119,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5131,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5144,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5121,7 +5182,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5133,7 +5194,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5146,7 +5207,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5254,6 +5315,7 @@ type SnapshotJob struct {
 	ReusesDetails bool `protobuf:"varint,60,opt,name=reuses_details,json=reusesDetails,proto3" json:"reuses_details,omitempty"`
 	KeptDone      bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	Pinned        bool `protobuf:"varint,340,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	PartsReleased bool `protobuf:"varint,560,opt,name=parts_released,json=partsReleased,proto3" json:"parts_released,omitempty"`
 	// Of a map with Map.data.
 	Records *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
 	// Cancel.user of the Cancel of the whole job that gave it its reason.
@@ -5273,7 +5335,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5285,7 +5347,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5298,7 +5360,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5651,6 +5713,13 @@ func (x *SnapshotJob) GetPinned() bool {
 	return false
 }
 
+func (x *SnapshotJob) GetPartsReleased() bool {
+	if x != nil {
+		return x.PartsReleased
+	}
+	return false
+}
+
 func (x *SnapshotJob) GetRecords() *SnapshotRecords {
 	if x != nil {
 		return x.Records
@@ -5724,7 +5793,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5736,7 +5805,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5749,7 +5818,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5804,7 +5873,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5816,7 +5885,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5829,7 +5898,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -5921,7 +5990,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5933,7 +6002,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5946,7 +6015,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6074,7 +6143,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6086,7 +6155,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6099,7 +6168,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6187,7 +6256,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6268,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6281,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6309,7 +6378,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6321,7 +6390,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6334,7 +6403,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6385,7 +6454,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6397,7 +6466,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6410,7 +6479,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6558,7 +6627,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6570,7 +6639,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6583,7 +6652,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6631,7 +6700,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6643,7 +6712,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6656,7 +6725,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6676,7 +6745,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6688,7 +6757,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6701,7 +6770,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6718,7 +6787,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc7\x1f\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x96 \n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6736,7 +6805,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\ttake_back\x18\n" +
 	" \x01(\v2\x1b.volley.journal.v1.TakeBackH\x00R\btakeBack\x120\n" +
 	"\x05purge\x18\v \x01(\v2\x18.volley.journal.v1.PurgeH\x00R\x05purge\x12;\n" +
-	"\ajob_pin\x18\xd4\x02 \x01(\v2\x19.volley.journal.v1.JobPinB\x04\x80\xd3\x18\tH\x00R\x06jobPin\x12C\n" +
+	"\ajob_pin\x18\xd4\x02 \x01(\v2\x19.volley.journal.v1.JobPinB\x04\x80\xd3\x18\tH\x00R\x06jobPin\x12M\n" +
+	"\rrelease_parts\x18\xb0\x04 \x01(\v2\x1f.volley.journal.v1.ReleasePartsB\x04\x80\xd3\x18\tH\x00R\freleaseParts\x12C\n" +
 	"\fworker_drain\x18\f \x01(\v2\x1e.volley.journal.v1.WorkerDrainH\x00R\vworkerDrain\x12-\n" +
 	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12J\n" +
 	"\fskip_numbers\x18\xba\x02 \x01(\v2\x1e.volley.journal.v1.SkipNumbersB\x04\x80\xd3\x18\tH\x00R\vskipNumbers\x12=\n" +
@@ -7016,7 +7086,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06pauses\x18\x02 \x03(\v2\x10.volley.v1.PauseR\x06pauses\"9\n" +
 	"\bTakeBack\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
-	"\x04runs\x18\x02 \x03(\x04R\x04runs\">\n" +
+	"\x04runs\x18\x02 \x03(\x04R\x04runs\"&\n" +
+	"\fReleaseParts\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
 	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"3\n" +
@@ -7118,7 +7190,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\x8a\x10\n" +
+	"\f_deadline_ms\"\xb8\x10\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -7180,7 +7252,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
 	"\x0ereuses_details\x18< \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
 	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12\x1d\n" +
-	"\x06pinned\x18\xd4\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\x12B\n" +
+	"\x06pinned\x18\xd4\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\x12,\n" +
+	"\x0eparts_released\x18\xb0\x04 \x01(\bB\x04\x80\xd3\x18\tR\rpartsReleased\x12B\n" +
 	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\x12'\n" +
 	"\fcancelled_by\x181 \x01(\tB\x04\x80\xd3\x18\aR\vcancelledBy\x12\"\n" +
 	"\tpreempted\x182 \x01(\x04B\x04\x80\xd3\x18\aR\tpreempted\x12)\n" +
@@ -7300,7 +7373,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
@@ -7342,220 +7415,222 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*LeaseUses)(nil),             // 37: volley.journal.v1.LeaseUses
 	(*ResumePostponed)(nil),       // 38: volley.journal.v1.ResumePostponed
 	(*TakeBack)(nil),              // 39: volley.journal.v1.TakeBack
-	(*JobPin)(nil),                // 40: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 41: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 42: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 43: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 44: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 45: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 46: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 47: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 48: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 49: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 50: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 51: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 52: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 53: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 54: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 55: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 56: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 57: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 58: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 59: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 60: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 61: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 62: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 63: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 64: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 65: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 66: volley.v1.Image
-	(*v1.Share)(nil),              // 67: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 68: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 69: volley.v1.Quota
-	(*v1.Subject)(nil),            // 70: volley.v1.Subject
-	(*KeepRoom)(nil),              // 71: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 72: volley.v1.Definition
-	(*v1.Pool)(nil),               // 73: volley.v1.Pool
-	(*v1.Launch)(nil),             // 74: volley.v1.Launch
-	(*LaunchChange)(nil),          // 75: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 76: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 77: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 78: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 79: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 80: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 81: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 82: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 83: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 84: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 85: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 86: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 87: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 88: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 89: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 90: volley.journal.v1.RereadResult
-	(*v1.Hello)(nil),              // 91: volley.v1.Hello
-	(*v1.Report)(nil),             // 92: volley.v1.Report
-	(*v1.Machine)(nil),            // 93: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 94: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 95: volley.v1.Queue
-	(*v1.Limit)(nil),              // 96: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 97: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 98: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 99: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 100: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 101: volley.v1.Pause
-	(*Outbox)(nil),                // 102: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 103: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 104: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 105: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 106: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 107: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 108: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 109: volley.v1.Reads
-	(*v1.StageTimes)(nil),         // 110: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 111: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 112: volley.journal.v1.SnapshotTaskMetrics
+	(*ReleaseParts)(nil),          // 40: volley.journal.v1.ReleaseParts
+	(*JobPin)(nil),                // 41: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 42: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 43: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 44: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 45: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 46: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 47: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 48: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 49: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 50: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 51: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 52: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 53: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 54: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 55: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 56: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 57: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 58: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 59: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 60: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 61: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 62: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 63: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 64: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 65: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 66: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 67: volley.v1.Image
+	(*v1.Share)(nil),              // 68: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 69: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 70: volley.v1.Quota
+	(*v1.Subject)(nil),            // 71: volley.v1.Subject
+	(*KeepRoom)(nil),              // 72: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 73: volley.v1.Definition
+	(*v1.Pool)(nil),               // 74: volley.v1.Pool
+	(*v1.Launch)(nil),             // 75: volley.v1.Launch
+	(*LaunchChange)(nil),          // 76: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 77: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 78: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 79: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 80: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 81: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 82: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 83: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 84: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 85: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 86: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 87: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 88: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 89: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 90: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 91: volley.journal.v1.RereadResult
+	(*v1.Hello)(nil),              // 92: volley.v1.Hello
+	(*v1.Report)(nil),             // 93: volley.v1.Report
+	(*v1.Machine)(nil),            // 94: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 95: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 96: volley.v1.Queue
+	(*v1.Limit)(nil),              // 97: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 98: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 99: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 100: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 101: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 102: volley.v1.Pause
+	(*Outbox)(nil),                // 103: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 104: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 105: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 106: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 107: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 108: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 109: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 110: volley.v1.Reads
+	(*v1.StageTimes)(nil),         // 111: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 112: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 113: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	6,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	9,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	10,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	62,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	63,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	11,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	12,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	13,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	14,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	21,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
 	39,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	41,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	40,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	15,  // 13: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	4,   // 14: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	5,   // 15: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
-	17,  // 16: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	18,  // 17: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	19,  // 18: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	20,  // 19: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	22,  // 20: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	23,  // 21: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	24,  // 22: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	26,  // 23: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	27,  // 24: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	63,  // 25: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	64,  // 26: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	28,  // 27: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	29,  // 28: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	30,  // 29: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	31,  // 30: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	32,  // 31: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	37,  // 32: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	38,  // 33: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	16,  // 34: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 35: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 36: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	65,  // 37: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	66,  // 38: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	61,  // 39: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	67,  // 40: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	68,  // 41: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	69,  // 42: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	70,  // 43: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	71,  // 44: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	72,  // 45: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	73,  // 46: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	74,  // 47: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	75,  // 48: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	76,  // 49: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	77,  // 50: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	78,  // 51: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	79,  // 52: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	80,  // 53: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	81,  // 54: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	82,  // 55: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	82,  // 56: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	83,  // 57: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	84,  // 58: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
-	85,  // 59: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	7,   // 60: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	8,   // 61: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	86,  // 62: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	87,  // 63: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	78,  // 64: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	88,  // 65: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	89,  // 66: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	90,  // 67: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	86,  // 68: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	91,  // 69: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	92,  // 70: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	93,  // 71: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	94,  // 72: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	25,  // 73: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	95,  // 74: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	96,  // 75: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	35,  // 76: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	33,  // 77: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	97,  // 78: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 79: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	98,  // 80: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	36,  // 81: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	99,  // 82: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	100, // 83: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	101, // 84: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	44,  // 85: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	45,  // 86: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	51,  // 87: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	56,  // 88: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	58,  // 89: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	60,  // 90: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	48,  // 91: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	49,  // 92: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	46,  // 93: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	102, // 94: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	103, // 95: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	66,  // 96: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	67,  // 97: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	68,  // 98: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	69,  // 99: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	43,  // 100: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	104, // 101: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	72,  // 102: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	73,  // 103: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	105, // 104: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	77,  // 105: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	79,  // 106: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	80,  // 107: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	81,  // 108: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	82,  // 109: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	106, // 110: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	91,  // 111: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	50,  // 112: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	47,  // 113: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	107, // 114: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	95,  // 115: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	96,  // 116: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	35,  // 117: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	33,  // 118: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	85,  // 119: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	7,   // 120: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	54,  // 121: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	86,  // 122: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	55,  // 123: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	53,  // 124: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	52,  // 125: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	108, // 126: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	109, // 127: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	110, // 128: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	111, // 129: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	57,  // 130: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	112, // 131: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	59,  // 132: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	59,  // 133: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	134, // [134:134] is the sub-list for method output_type
-	134, // [134:134] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	42,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	41,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	40,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
+	15,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	4,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	5,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
+	17,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	18,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	19,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	20,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	22,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	23,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	24,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	26,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	27,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	64,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	65,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	28,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	29,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	30,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	31,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	32,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	37,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	38,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	16,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	66,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	67,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	62,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	68,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	69,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	70,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	71,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	72,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	73,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	74,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	75,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	76,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	77,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	78,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	79,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	80,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	81,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	82,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	83,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	83,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	84,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	85,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	86,  // 60: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	7,   // 61: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	8,   // 62: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	87,  // 63: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	88,  // 64: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	79,  // 65: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	89,  // 66: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	90,  // 67: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	91,  // 68: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	87,  // 69: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	92,  // 70: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	93,  // 71: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	94,  // 72: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	95,  // 73: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	25,  // 74: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	96,  // 75: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	97,  // 76: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	35,  // 77: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	33,  // 78: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	98,  // 79: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 80: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	99,  // 81: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	36,  // 82: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	100, // 83: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	101, // 84: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	102, // 85: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	45,  // 86: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	46,  // 87: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	52,  // 88: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	57,  // 89: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	59,  // 90: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	61,  // 91: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	49,  // 92: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	50,  // 93: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	47,  // 94: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	103, // 95: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	104, // 96: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	67,  // 97: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	68,  // 98: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	69,  // 99: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	70,  // 100: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	44,  // 101: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	105, // 102: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	73,  // 103: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	74,  // 104: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	106, // 105: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	78,  // 106: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	80,  // 107: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	81,  // 108: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	82,  // 109: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	83,  // 110: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	107, // 111: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	92,  // 112: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	51,  // 113: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	48,  // 114: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	108, // 115: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	96,  // 116: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	97,  // 117: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	35,  // 118: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	33,  // 119: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	86,  // 120: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	7,   // 121: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	55,  // 122: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	87,  // 123: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	56,  // 124: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	54,  // 125: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	53,  // 126: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	109, // 127: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	110, // 128: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	111, // 129: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	112, // 130: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	58,  // 131: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	113, // 132: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	60,  // 133: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	60,  // 134: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	135, // [135:135] is the sub-list for method output_type
+	135, // [135:135] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7584,6 +7659,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_TakeBack)(nil),
 		(*Entry_Purge)(nil),
 		(*Entry_JobPin)(nil),
+		(*Entry_ReleaseParts)(nil),
 		(*Entry_WorkerDrain)(nil),
 		(*Entry_Init)(nil),
 		(*Entry_SkipNumbers)(nil),
@@ -7639,7 +7715,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[17].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[27].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[42].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[43].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7669,15 +7745,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[50].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[58].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[51].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
