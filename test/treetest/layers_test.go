@@ -294,7 +294,7 @@ var layers = []layer{
 		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/runner", "worker/spool"},
 		reason: "it runs processes for an agent, and knows no job",
 	},
-	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
+	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal", "internal/data/destination", "internal/data/dataset/remote", "internal/data/tablefolder", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
 		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",

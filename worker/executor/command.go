@@ -85,6 +85,12 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	if c.resultsPath != "" {
 		b.env.Add("VOLLEY_RESULTS=" + c.resultsPath)
 	}
+	if c.hasPartsDir {
+		b.env.Add("VOLLEY_PARTS_DIR=" + c.partsDir())
+	}
+	if c.hasPartsDir && c.mapTask != nil {
+		b.env.Add("VOLLEY_PART=" + c.partsDir() + "/" + shardPartName)
+	}
 }
 
 // addParameterEnv adds VOLLEY_PARAMS and a variable for each parameter. It fails if the command needs one that

@@ -4,6 +4,7 @@ package executor
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -36,6 +37,7 @@ type execution struct {
 	socket        string           // path of the task's socket; empty: none
 	unsetVariable string           // warning about a parameter that no variable can hold; empty: none
 	hasShellFile  bool             // its shell may read the `run` text from sharedScript
+	hasPartsDir   bool             // see partsDir
 	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
 
 	metricFiles  *metricfiles.Reader // nil: they are not read
@@ -119,6 +121,22 @@ func (c *execution) removeShellFile() {
 	if c.hasShellFile {
 		_ = taskfile.Remove(c.sharedScript()) // the task may have removed it
 		c.hasShellFile = false
+	}
+}
+
+// partsDir is the folder in which it writes parts of the job's table. No task can replace the directory above it.
+func (c *execution) partsDir() string {
+	if c.ownDir {
+		return c.attemptDir + "/.volley-parts"
+	}
+	return filepath.Join(c.dir, fmt.Sprintf(".volley-parts-%s-%d.%d", c.task.JobID, c.index, c.task.Lease))
+}
+
+// removePartsDir must be called before checking which files the task has left.
+func (c *execution) removePartsDir() {
+	if c.hasPartsDir {
+		_ = os.RemoveAll(c.partsDir()) // what stays goes with the job
+		c.hasPartsDir = false
 	}
 }
 

@@ -44,6 +44,7 @@ type Job struct {
 	hasSpecFile atomic.Bool
 	warmHistory warmHistory
 	downloads   transfers // of its inputs
+	partUploads transfers // a part may be that of several tasks
 	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
 	// for all its records, so shards are postponed whole.
 	crawlLimit        string

@@ -72,6 +72,7 @@ type mapTask struct {
 	tracker   *records.Tracker
 	search    records.Search
 	postponer postponer
+	part      *shardPart // nil: the program is warm, or reports rows
 
 	// adopted is the process that an earlier agent started, until it has been waited for.
 	adopted *adoptedProcess
@@ -112,6 +113,9 @@ type adoptedProcess struct {
 func newMapTask(s *Slot, t *Task) *mapTask {
 	m := &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader()}
 	m.postponer.m = m
+	if writesParts(t.Spec) && !m.spec.GetServe() {
+		m.part = &shardPart{m: m}
+	}
 	return m
 }
 
@@ -202,7 +206,7 @@ func (m *mapTask) newTracker() error {
 	}
 	task := records.Task{
 		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
-		Retried: t.Attempt > 1, Fused: t.Count > 1, HasOutputs: prep.outputs != nil && prep.outputs.OfRecords,
+		Retried: t.Attempt > 1, Fused: t.Count > 1, HasOutputs: prep.outputs != nil && prep.outputs.OfRecords, InParts: writesParts(t.Spec),
 	}
 	if m.spec.GetGrow() != nil {
 		task.GrowColumns, task.AddedRecord = m.spec.GetData().GetColumns(), t.AddedRecord
@@ -252,7 +256,7 @@ func (m *mapTask) close(r *Result) {
 func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	t, s := m.task, m.slot
 	m.search = records.Search{
-		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, MayLeaveOut: m.mayLeaveOut,
+		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, MayLeaveOut: m.mayLeaveOut, KeepResult: m.part.keepWhole,
 		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1 && s.outputs == nil,
 		RowsRequired: m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.tracker.Task().Whole,
 		// The shards of a second run may have only the records that the first has skipped.
@@ -334,6 +338,7 @@ func (m *mapTask) runProcess(offsets []sharding.Run) records.Outcome {
 	} else if records.Count(offsets) < m.tracker.Len() {
 		m.stderrFrom = m.stderrSize()
 	}
+	m.part.answerRecords(offsets, &r, &out)
 	m.noteEnded(offsets, &r)
 	return out
 }
@@ -345,6 +350,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s.outputs.addProcess(c, m.offsets)
 	m.followRows()
 	s.awaitExit(c, x.process, s.resumeSaver(c), r)
+	m.part.stage(c, r, true)
 	if x.Result == nil {
 		s.outputs.saveOfTask(c, r)
 	}

@@ -347,6 +347,9 @@ func (s *Slot) runCurrent(r *Result) {
 	} else {
 		c.changedInput = s.prep.inputCheck.ChangedRecently()
 		s.execute(c, r)
+		if c.mapTask != nil {
+			c.mapTask.part.stage(c, r, false)
+		}
 		s.outputs.saveOfTask(c, r)
 		saved := s.endSaving(c, r)
 		if r.Abandoned {
@@ -442,6 +445,12 @@ func (s *Slot) enterDir(c *execution) error {
 	}
 	if c.mapTask != nil {
 		c.resultsPath = c.resultsPathFor()
+	}
+	if writesParts(t.Spec) {
+		c.hasPartsDir = true
+		if err := makePartsDir(c.partsDir(), s.p.cfg.tasksHaveOtherUser()); err != nil {
+			return err
+		}
 	}
 	if !s.prep.writeRecords {
 		return nil
@@ -853,6 +862,7 @@ func (s *Slot) endKeptOutput(t *Task, r *Result) {
 func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	c.removeHostsFile()
 	c.removeShellFile()
+	c.removePartsDir()
 	removeWandbConfig(c)
 	var merged selfreport.Report
 	if s.sock != nil {
@@ -988,6 +998,7 @@ func (s *Slot) leaveDir(c *execution) {
 		c.ownInputs = nil
 	}
 	c.removeShellFile()
+	c.removePartsDir()
 	removeWandbConfig(c)
 	if c.recordsPath != "" {
 		// The task may have removed it.
@@ -1425,7 +1436,7 @@ func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
 	s.current.followToStablePath()
-	s.current.hasShellFile = t.Spec.GetRun() != ""
+	s.current.hasShellFile, s.current.hasPartsDir = t.Spec.GetRun() != "", writesParts(t.Spec)
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {
 		s.limitURLs.reopen(t, s.p.asker(t, s.waits))

@@ -183,7 +183,11 @@ func (t *Task) Sample() tasksample.Task {
 
 // CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.
 func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
-	if trouble := t.uploads.trouble(); trouble != "" {
+	trouble := t.uploads.trouble()
+	if t.job != nil {
+		trouble = cmp.Or(trouble, t.job.partUploads.trouble())
+	}
+	if trouble != "" {
 		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_OUTPUT_STORE, Detail: trouble}
 	}
 	if saving := t.saver.Load().Status(); saving != nil && saving.Trouble != 0 && (!t.HasStarted() || t.savesLast.Load()) {

@@ -60,6 +60,8 @@ type Search struct {
 	MayDivide func(*Outcome) bool
 	// MayLeaveOut reports whether the task succeeds although records have failed.
 	MayLeaveOut func() bool
+	// KeepResult is called with the offsets that the last result speaks for, just before they are done. It may be nil.
+	KeepResult func(offsets []sharding.Run)
 
 	todo        []part        // a stack
 	suspects    []Failure     // have failed alone while nothing had succeeded
@@ -284,6 +286,9 @@ func (s *Search) runTogether() Verdict {
 	good := t.notFailed([]sharding.Run{{Count: t.Len()}})
 	if s.covered < Count(good) && s.Run(good).Ending != Succeeded {
 		return AsLastProcess
+	}
+	if s.KeepResult != nil && len(good) > 0 {
+		s.KeepResult(good)
 	}
 	s.markDone(good)
 	return Answered

@@ -66,6 +66,8 @@ type Task struct {
 	AddedRecord string   `json:",omitempty"`
 	// HasOutputs: a record is done only when its outputs are saved, see Tracker.SetSaveOutputs.
 	HasOutputs bool `json:",omitempty"`
+	// InParts: its rows are in Parquet files, see Tracker.DoneInPart.
+	InParts bool `json:",omitempty"`
 }
 
 // Failure is a record that has failed.
@@ -198,6 +200,10 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 		}
 	}
 	switch {
+	case t.task.InParts && len(row) > 0:
+		t.Fail(offset, "its row was reported as JSON, but with `results.writer: tasks` rows belong in a Parquet file")
+	case t.task.InParts:
+		t.DoneInPart(sharding.Run{First: offset, Count: 1}, rows.Receipt{})
 	case !t.task.HasOutputs:
 		t.recordRow(offset, row)
 	case t.outputs != nil:
@@ -246,6 +252,25 @@ func (t *Tracker) DoneInPart(offsets sharding.Run, first rows.Receipt) {
 		}
 		t.scheduleReport()
 	}
+}
+
+// DoneWithRows is DoneInPart for all records of a process. One that has failed and has no rows stays failed.
+func (t *Tracker) DoneWithRows(offsets []sharding.Run, part rows.Receipt, ofEach []PartRows) {
+	good := sharding.NewSet(t.notFailed(offsets)...)
+	var run sharding.Run
+	for offset := range All(offsets) {
+		own := ofEach[0]
+		ofEach = ofEach[1:]
+		if own.Count == 0 && !good.Contains(offset) {
+			continue
+		}
+		if run.Count == 0 || offset != run.End() || own != (PartRows{part.FirstRow + run.Count*part.Rows, part.Rows}) {
+			t.DoneInPart(run, part)
+			run, part.FirstRow, part.Rows = sharding.Run{First: offset}, own.First, own.Count
+		}
+		run.Count++
+	}
+	t.DoneInPart(run, part)
 }
 
 // Fail records that a record has failed, unless it is done.

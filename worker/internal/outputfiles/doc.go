@@ -9,6 +9,9 @@
 // The limits of a result are checked before any file is read. [ListSoFar] finds the outputs of a running task, for its
 // checkpoints.
 //
+// A [Part] of a table that tasks write goes to the table's folder, and to the coordinator only from a node that cannot
+// write there.
+//
 // A worker may be root. So files are read and written as the task's user, and no link is followed out of the task's
 // directory.
 package outputfiles

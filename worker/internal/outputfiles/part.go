@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package outputfiles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// readableByAll are the permissions without which the table's publisher, who may be another user, cannot read a part.
+const readableByAll = 0o444
+
+// Part is a Parquet file that a process has written for the table of its job.
+type Part struct {
+	*os.File
+	// Size is in bytes.
+	Size int64
+
+	dir  *Dir
+	name string
+}
+
+// OpenPart opens a regular file below the directory in which a process starts. The caller discards it.
+func OpenPart(dir *Dir, name string) (*Part, error) {
+	root, err := dir.open()
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close() //nolint:errcheck // only read
+	p := &Part{dir: dir, name: name}
+	if err := runAs(dir.User(), func() (err error) {
+		p.File, err = root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	info, err := p.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		p.Discard()
+		return nil, fmt.Errorf("%s is not a regular file", filepath.Base(name))
+	}
+	p.Size = info.Size()
+	return p, nil
+}
+
+// Discard closes the file and removes it from the directory of its process.
+func (p *Part) Discard() {
+	_ = p.Close()                                                // it was only read
+	p.dir.Visit(func(root *os.Root) { _ = root.Remove(p.name) }) // else it goes with its folder
+}
+
+// Stage makes the part durable where the table's publisher finds it: in the table's folder, or like an output if this
+// node cannot write there. The receipt has Part and Digest.
+func (p *Part) Stage(ctx context.Context, s *Saver, table *volleyv1.ResultTable, job uint64) (rows.Receipt, error) {
+	receipt := rows.Receipt{Part: max(rand.Uint64(), 1)}
+	to := tablefolder.StagedPath(table.GetTo(), job, receipt.Part)
+	if destination.IsURL(to) {
+		if err := s.CheckTo(); err != nil {
+			return receipt, err
+		}
+		return receipt, p.copyTo(remote.WithWaitForServer(ctx), to)
+	}
+	err := runAs(p.dir.User(), func() error {
+		if !tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
+			return fs.ErrNotExist
+		}
+		return p.linkOrCopyTo(ctx, to)
+	})
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
+		return receipt, err
+	}
+	file := &volleyv1.OutputFile{Name: p.name, Size: p.Size}
+	if err := s.hashFile(ctx, p.File, file); err != nil {
+		return receipt, err
+	}
+	receipt.Digest = string(file.GetDigest())
+	return receipt, s.storeFile(ctx, p.File, file)
+}
+
+// linkOrCopyTo writes no byte again if the table is on the file system of the task.
+func (p *Part) linkOrCopyTo(ctx context.Context, to string) error {
+	from := filepath.Join(p.dir.Top, p.dir.Start, p.name)
+	info, err := os.Lstat(from)
+	if err != nil || !info.Mode().IsRegular() || info.Mode()&readableByAll != readableByAll {
+		return p.copyTo(ctx, to)
+	}
+	if err := os.Link(from, to); err != nil {
+		return p.copyTo(ctx, to)
+	}
+	if err := p.Sync(); err != nil {
+		return err
+	}
+	return atomicfile.SyncPath(filepath.Dir(to))
+}
+
+func (p *Part) copyTo(ctx context.Context, to string) error {
+	return destination.Write(ctx, to, destination.Options{}, func(w io.Writer) error {
+		return copyInChunks(w, io.NewSectionReader(p, 0, p.Size), p.Size, func(int64) bool { return ctx.Err() != nil })
+	})
+}
