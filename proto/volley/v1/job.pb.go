@@ -5007,8 +5007,11 @@ type Input struct {
 	ModifiedMs int64 `protobuf:"varint,10,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
 	// A name is not UTF-8. In `path`, `external` and `link`, each such byte and
 	// each backslash is written as a backslash, "x" and two hexadecimal digits.
-	Escaped       bool      `protobuf:"varint,20,opt,name=escaped,proto3" json:"escaped,omitempty"`
-	Role          InputRole `protobuf:"varint,610,opt,name=role,proto3,enum=volley.v1.InputRole" json:"role,omitempty"`
+	Escaped bool      `protobuf:"varint,20,opt,name=escaped,proto3" json:"escaped,omitempty"`
+	Role    InputRole `protobuf:"varint,610,opt,name=role,proto3,enum=volley.v1.InputRole" json:"role,omitempty"`
+	// With INPUT_ROLE_EXTRA: records of the map name the file, and their identities
+	// cover it. So it does not count for the other records.
+	OfRecord      bool `protobuf:"varint,611,opt,name=of_record,json=ofRecord,proto3" json:"of_record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5125,6 +5128,13 @@ func (x *Input) GetRole() InputRole {
 		return x.Role
 	}
 	return InputRole_INPUT_ROLE_UNSPECIFIED
+}
+
+func (x *Input) GetOfRecord() bool {
+	if x != nil {
+		return x.OfRecord
+	}
+	return false
 }
 
 // ProjectLayout says how the inputs of a job without `workdir` form a project.
@@ -7121,7 +7131,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
-	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xef\x02\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\x93\x03\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -7136,7 +7146,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	" \x01(\x03B\x04\x80\xd3\x18\aR\n" +
 	"modifiedMs\x12\x1e\n" +
 	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\x12/\n" +
-	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\"\x82\x01\n" +
+	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\x12\"\n" +
+	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\"\x82\x01\n" +
 	"\rProjectLayout\x12!\n" +
 	"\tstart_dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bstartDir\x12#\n" +
 	"\n" +

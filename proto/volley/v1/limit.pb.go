@@ -1748,7 +1748,8 @@ func (x *Answers) GetTookUs() int64 {
 	return 0
 }
 
-// Credit is the unused part of a permit.
+// Credit is the unused part of a permit. Permits that were not used at all have
+// one for each of their costs and one for "requests", all with `guessed`.
 type Credit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Dimension string                 `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
