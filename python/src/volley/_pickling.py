@@ -24,6 +24,7 @@ from typing import Any, ClassVar, NamedTuple
 import cloudpickle
 
 from ._errors import VolleyError
+from ._stable_pickles import reduce_stably
 
 # The classes of a script, by names that are the same in its next run. Values refer to them by those.
 Classes = dict[str, type]
@@ -100,7 +101,8 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return cloudpickle.cloudpickle.subimport, (value.__name__,)  # such as torch.backends.cudnn
         if isinstance(value, type):
             _sent_classes.add(value)
-        return super().reducer_override(value)
+        stable = reduce_stably(value)
+        return super().reducer_override(value) if stable is NotImplemented else stable
 
 
 class Uses(Pickler):
@@ -218,7 +220,7 @@ def is_plain(value: Any, texts: list[str], depth: int = 0) -> bool:
 
 
 def to_pickled_row(column: str, value: object, classes: Classes) -> str:
-    """Return a record or row for a value that is not plain."""
+    """Return a record or row for a value that is not plain. An export reads the pickle, and shows the value in `column`."""
     return f'{{"{column}Pickle":"{base64.b64encode(dumps(value, classes)).decode()}"}}'
 
 

@@ -112,7 +112,8 @@ def _encode_row(value: object, classes: Classes) -> str:
     plain = to_plain_json(value, [])
     row = f'{{"value":{plain}}}' if plain else to_pickled_row("value", value, classes)
     if len(row) > _MAX_ROW_BYTES:
-        raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: write a file with workdir='.', and return its path")
+        advice = "use volley.map_batches, which has no such limit, or write a file with workdir='.', and return its path"
+        raise ValueError(f"the result has {len(row):,} bytes, and the most is 1 MiB: {advice}")
     return row
 
 
