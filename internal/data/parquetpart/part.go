@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package parquetpart
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	magic = "PAR1"
+	// maxFooter is in bytes.
+	maxFooter = 256 << 20
+)
+
+var errDamaged = errors.New("the Parquet file is damaged")
+
+// Part is a Parquet file.
+type Part struct {
+	file   *io.SectionReader
+	footer format.FileMetaData
+	schema *Schema
+	// groups has the rows of each row group.
+	groups       []sharding.Run
+	originalRows *sharding.Set
+}
+
+// Open reads the footer of a file of so many bytes.
+func Open(file io.ReaderAt, size int64) (_ *Part, err error) {
+	defer recoverDamage(&err)
+	p := &Part{file: io.NewSectionReader(file, 0, size)}
+	if err := p.readFooter(); err != nil {
+		return nil, err
+	}
+	p.schema, err = newSchema(&p.footer)
+	if err != nil {
+		return nil, err
+	}
+	first := uint64(0)
+	for _, g := range p.footer.RowGroups {
+		if g.NumRows < 0 {
+			return nil, errDamaged
+		}
+		p.groups = append(p.groups, sharding.Run{First: first, Count: uint64(g.NumRows)})
+		first += uint64(g.NumRows)
+	}
+	if first != p.Rows() {
+		return nil, errDamaged
+	}
+	p.originalRows, err = decodeOriginalRows(&p.footer)
+	return p, err
+}
+
+// recoverDamage turns a panic into an error. The decoders, also those of the libraries, trust the offsets in a file.
+func recoverDamage(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("%w: %v", errDamaged, cause)
+	}
+}
+
+func (p *Part) readFooter() error {
+	var tail [8]byte
+	end := p.file.Size() - int64(len(tail))
+	if end >= 0 {
+		if _, err := io.ReadFull(io.NewSectionReader(p.file, end, 8), tail[:]); err != nil {
+			return fmt.Errorf("read the end of the Parquet file: %w", err)
+		}
+	}
+	size := int64(binary.LittleEndian.Uint32(tail[:]))
+	if string(tail[4:]) != magic || size > min(end, maxFooter) {
+		return errors.New("this is no Parquet file, or its end is missing")
+	}
+	encoded := make([]byte, size)
+	if _, err := p.file.ReadAt(encoded, end-size); err != nil {
+		return fmt.Errorf("read the footer of the Parquet file: %w", err)
+	}
+	if err := thrift.Unmarshal(new(thrift.CompactProtocol), encoded, &p.footer); err != nil {
+		return fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	return nil
+}
+
+// Rows is the number of rows.
+func (p *Part) Rows() uint64 { return uint64(p.footer.NumRows) }
+
+// OriginalRows returns the numbers that the rows had before the first Rewrite. The set must not be changed.
+func (p *Part) OriginalRows() *sharding.Set { return p.originalRows }
+
+// Content returns the bytes of the file.
+func (p *Part) Content() *io.SectionReader { return p.file }
+
+// Schema returns the types of the columns.
+func (p *Part) Schema() *Schema { return p.schema }
+
+// chunkBytes returns the pages of a column chunk.
+func (p *Part) chunkBytes(chunk *format.ColumnMetaData) *io.SectionReader {
+	return io.NewSectionReader(p.file, chunkOffset(chunk), chunk.TotalCompressedSize)
+}
+
+func chunkOffset(chunk *format.ColumnMetaData) int64 {
+	if at := chunk.DictionaryPageOffset; at > 0 && at < chunk.DataPageOffset {
+		return at
+	}
+	return chunk.DataPageOffset
+}
+
+// Rewrite writes a file with the rows in keep, which count from 0; nil: all. to is a CommonSchema of the part's
+// and others; nil: its own.
+func (p *Part) Rewrite(ctx context.Context, out io.Writer, keep *sharding.Set, to *Schema) error {
+	keep = cmp.Or(keep, sharding.NewSet(sharding.Run{Count: p.Rows()}))
+	if last, ok := keep.Max(); ok && last >= p.Rows() {
+		return fmt.Errorf("row %d is to be kept, but the file has %d rows", last, p.Rows())
+	}
+	if to == nil || to.Equal(p.schema) {
+		to = p.schema
+	}
+	r, err := NewRowReader(p, to)
+	if err != nil {
+		return err
+	}
+	note, err := encodeOriginalRows(p.originalRows, keep)
+	if err != nil {
+		return err
+	}
+	w := NewWriter(out, to.withMetadataOf(p.schema))
+	w.footer.Metadata = append(w.footer.Metadata, note)
+	for g, rows := range p.groups {
+		if rows.Count > 0 && keep.ContainsRange(rows.First, rows.Count) && r.changesNoPage() {
+			err = w.copyRowGroup(r, g)
+		} else {
+			err = rewriteRowGroup(ctx, w, r, g, keep.RangesIn(rows))
+		}
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+func rewriteRowGroup(ctx context.Context, w *Writer, r *RowReader, group int, keep iter.Seq[sharding.Run]) error {
+	for i, plan := range r.plans {
+		if plan.source != nil {
+			w.columns[i].compressLike(r.chunkOf(group, i))
+		}
+	}
+	for run := range keep {
+		for number := run.First; number < run.End(); number++ {
+			row, err := r.ReadRow(number)
+			if err := cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			if w.pendingRows == 0 {
+				keepCategories(w, r)
+			}
+			if err := w.WriteRow(row); err != nil {
+				return err
+			}
+		}
+	}
+	return w.flushRowGroup()
+}
+
+func keepCategories(w *Writer, r *RowReader) {
+	for i, plan := range r.plans {
+		if !plan.isMissing && plan.convert == nil {
+			w.columns[i].keepCategories(r.columns[plan.source.position].values.dictionary)
+		}
+	}
+}
