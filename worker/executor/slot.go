@@ -81,7 +81,6 @@ type Slot struct {
 	warm *WarmProgram // nil: none runs
 	// lastWarmEnd is why the last warm program of prep has ended while the job still needed it; zero: none has.
 	lastWarmEnd warmEnd
-	nextWarmID  uint64 // the first id of the records of the next task of a warm program
 
 	// Of the current process.
 	current execution
@@ -191,6 +190,7 @@ func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report) {
 	}
 	s.sock.End(report)
 	s.sock.SetSession(nil)
+	w.session.AwaitParts() // they are in its directory
 	s.limitURLs.close()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
 	s.leaveDir(&w.exec)

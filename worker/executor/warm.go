@@ -142,14 +142,12 @@ func (e *processEnd) recordError(line string) string {
 }
 
 func newWarmTask(m *mapTask) *warmTask {
-	s, history := m.slot, &m.task.job.warmHistory
+	history := &m.task.job.warmHistory
 	done, _ := m.tracker.Counts()
 	if done > 0 || len(m.spec.GetData().GetEarlierRows()) > 0 {
 		history.hasWorked.Store(true)
 	}
-	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
-	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, history.hasWorked.Load())
-	queue.Fetches, queue.Worked = source.objects != nil, &history.hasWorked
+	queue, source := newWarmQueue(m, history.hasWorked.Load())
 	return &warmTask{mapTask: m, queue: queue, source: source, history: history, lines: m.spec.GetServeLines(), note: m.writeStallNote}
 }
 
@@ -167,7 +165,6 @@ func (x *warmTask) run(r *Result) {
 	}
 	s.out.KeepOpen()
 	x.serve(r)
-	s.nextWarmID = x.queue.NextID()
 	if s.warm != nil {
 		if _, failed := x.tracker.Counts(); failed > 0 {
 			s.warm.noteFailedRecord(t.Attempt)
@@ -284,6 +281,7 @@ func (x *warmTask) start() (err error) {
 		return err
 	}
 	s.spec.Timeout = 0 // it is for each record
+	s.setUpSession(w, t)
 	if !x.lines {
 		s.sock.SetSession(w.session)
 	} else if err := x.usePipes(w); err != nil {
@@ -355,6 +353,9 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 	defer timer.Stop()
 	for {
 		st := w.session.Status()
+		if st.WantsMore && st.Holds == 0 {
+			w.session.Flush()
+		}
 		if x.lines && st.HasAnswered && probedAt.IsZero() {
 			x.history.flushes.Store(true)
 		}
@@ -515,6 +516,9 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 
 // describeBroken says why the program counts as broken. It is also the error of the records that have not run.
 func (x *warmTask) describeBroken() string {
+	if err := x.queue.Err(); err != nil {
+		return err.Error()
+	}
 	inARow, unproven := x.queue.CrashesInARow()
 	var names []string
 	for _, c := range unproven {

@@ -23,6 +23,18 @@ type warmRecords struct {
 	hadNonUTF8Name bool
 }
 
+// newWarmQueue returns the queue of a task's pending records. hasWorked says that the program has done records before.
+func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
+	t, data := m.task, m.slot.prep.data
+	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: data.files, objects: t.Objects, stopped: t.Stopped()}
+	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
+	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3(), &t.job.warmHistory.hasWorked
+	if writesParts(t.Spec) {
+		queue.Parts = source
+	}
+	return queue, source
+}
+
 func (w *warmRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
 	record := w.Record(offset)
 	if w.objects != nil {
@@ -50,6 +62,18 @@ func (w *warmRecords) appendFile(dst []byte, record uint64) ([]byte, error) {
 	}
 	w.hadNonUTF8Name = w.hadNonUTF8Name || hasNonUTF8Name(file)
 	return appendFileRecord(dst, file), nil
+}
+
+func (w *warmRecords) Release(offsets sharding.Run) {
+	for offset := offsets.First; w.objects != nil && offset < offsets.End(); offset++ {
+		w.releaseObject(offset)
+	}
+}
+
+func (w *warmRecords) Refetch(offsets []sharding.Run) {
+	if w.objects != nil {
+		_ = w.objects.Await(w.Records(offsets), w.stopped, func(uint64, error) {}) // AppendRecord meets the errors again
+	}
 }
 
 func (w *warmRecords) Done(offset uint64, row []byte) {

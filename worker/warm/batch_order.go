@@ -25,7 +25,7 @@ type batchOrder struct {
 	scan scanner
 }
 
-// keep notes a batch that is handed out. text is that of its queue.
+// keep notes a batch that is handed out. The items point into text.
 func (o *batchOrder) keep(firstID uint64, items []item, text []byte) {
 	if len(items) < 2 {
 		return

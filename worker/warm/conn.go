@@ -13,6 +13,9 @@ import (
 // MaxLine is the longest line that a warm program may write, in bytes.
 const MaxLine = 64 << 20
 
+// maxBacklog is how many bytes a program may leave unread. Batches alone stay below it.
+const maxBacklog = 2 * maxPartBatchBytes
+
 var errLongLine = fmt.Errorf("a line is longer than %d MiB", MaxLine>>20)
 
 // Conn is a connection of a warm program. One goroutine reads lines from it and passes them to Serve.
@@ -93,7 +96,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || len(c.backlog) > MaxLine {
+	if c.closed || len(c.backlog) > maxBacklog {
 		return 0, net.ErrClosed
 	}
 	c.rest = p

@@ -14,16 +14,38 @@
 //
 // Batches have no id for each record: reading and writing those takes a third of the time of a fast program.
 //
-// A program may ask ahead, open several connections, and answer in any order or in part. It must answer
-// what it holds before it waits for more: the records of the next task come when this one is complete.
+// A program may ask ahead, open several connections, and answer in any order or in part. It must go on with what it
+// holds while it waits for more: after a crash, and at the end of the job, nothing comes before that is answered.
 // After a wrong line it gets {"error": "…"}, and is treated as if it had crashed.
 //
 // A program that cannot open a socket reads one record a line from its standard input, and prints one row a
 // line: see [Pipes].
 //
-// # Parts
+// # Version 2
 //
-// A [Queue] has the records of one task, and outlives the processes that crash on them. A [Session] belongs
-// to one process, and outlives tasks. Records and rows pass on the goroutine that reads the connection,
-// without an allocation. Rows are flushed before further records are handed out.
+// A worker that sets [ProtocolVariable] also takes these lines. Ids come as pairs of a first id and a count.
+//
+//	program  {"split": {"first": 17, "error": "why"}}    what it holds of that batch comes again in halves; a batch of one fails
+//	program  {"next": 256, "references": true}           it can read [Pieces]; with "values": true it gets "records" too
+//	worker   {"first": 17, "count": 256, "pieces": […]}  or only "records", if the queue has no Pieces
+//	program  {"times": {"reading": 0.1, "model": 9}}     seconds since the last such line: see [StageTimes]
+//
+// With [Session.StagePart] the program gives no rows, but writes them to Parquet files, its parts:
+//
+//	program  {"computed": [17, 256]}                     their rows are in its open part
+//	worker   {"flush": true}                             unasked, where "computed" came: close the part, if one is open
+//	program  {"part": {"path": "/…", "records": [17, 256], "rows": [2, 0, …]}}    closed; without "rows", one for each
+//
+// Members may share a line, and apply in the order times, rows, done, computed, split, part, next.
+//
+// A record is held, then computed, then being staged, and only then done. When a process ends, what it held is suspect,
+// and is handed out alone until it is computed. What it had computed is merely lost, and runs again after the suspects.
+// Then the session asks for a part, so that many bad records do not cost the same good ones again and again.
+//
+// # Structure
+//
+// A [Queue] has the records of one task, and outlives the processes that crash on them. A [Session] belongs to one
+// process, gives the ids, and serves any number of queues: a batch or a part may have records of several. Records and
+// rows pass on the goroutine that reads the connection, without an allocation. Rows are flushed before further records
+// are handed out. Fetching and staging wait for the network, so they have goroutines of their own, and hold no lock.
 package warm

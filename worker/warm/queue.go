@@ -3,18 +3,14 @@
 package warm
 
 import (
-	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 	"sync/atomic"
 
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/sharding"
 )
 
 const (
-	// maxBatchBytes ends a batch, however many records were asked for.
-	maxBatchBytes = 8 << 20
 	// A program is broken when this many records in a row have crashed it, each by itself: brokenAfter if
 	// it has never done a record, and brokenLaterAfter otherwise.
 	brokenAfter      = 4
@@ -22,9 +18,11 @@ const (
 	// Bad records may be neighbours, so this many of those are taken from elsewhere: the last record that is
 	// left, and then the one in the middle.
 	distantRecords = 2
+	// A program is also broken when it has lost this many open parts in a row, and no record was to blame.
+	maxLostParts = 6
 )
 
-// Records are the records of one task, by their offsets. The calls never overlap.
+// Records are the records of one task, by their offsets. The calls never overlap, but see Queue.Fetches.
 type Records interface {
 	// AppendRecord appends a record as a JSON object on one line. It may block, to fetch a file. A
 	// *RecordError fails the record, and any other error the task.
@@ -34,6 +32,22 @@ type Records interface {
 	Fail(offset uint64, message string)
 	// Flush makes the calls of Done and Fail so far outlive this process.
 	Flush() error
+}
+
+// Pieces describes records that a program can read by itself.
+type Pieces interface {
+	// AppendPieces appends JSON objects, with commas between them. It does not block.
+	AppendPieces(dst []byte, offsets sharding.Run) ([]byte, error)
+}
+
+// PartRecords are the Records of a task whose program writes its rows to parts.
+type PartRecords interface {
+	// Release says that the program has read these records for the last time, unless it crashes.
+	Release(offsets sharding.Run)
+	// Refetch fetches released records all at once, before AppendRecord is called for each. It may block.
+	Refetch(offsets []sharding.Run)
+	// DoneInPart says that each record has first.Rows rows in a staged part, from first.FirstRow on.
+	DoneInPart(offsets sharding.Run, first rows.Receipt)
 }
 
 // RecordError says why one record cannot be given to the program.
@@ -49,59 +63,71 @@ type Crash struct {
 	Cause  string
 }
 
-// item is a record that is ready to be handed out.
-type item struct {
-	offset uint64
-	// Its text in Queue.text is a comma and the record.
-	start, end int
-}
-
-// Queue decides which records of a task the program gets next. Between Session.Begin and Session.Finish it
-// belongs to the session.
+// Queue has the records of a task that are not answered. From Session.Begin until Finish or TakeEnded it
+// belongs to the session. The queues of a session are of one job.
 //
 // When a process ends, the records that it held are suspects. The next process gets them one at a time, so
 // that a record which ends that one too is known. A bad record thus costs two starts, whatever the batch.
 type Queue struct {
-	// Fetches: reading a record may wait for a download. Answers are not read meanwhile, so that time does
-	// not count against the program.
-	Fetches    bool
-	hasFetched bool // since the session last looked
+	// Fetches: reading a record may wait for a download. So records are read in the background, one at a time
+	// in a session, while other methods of Records may be called. That time does not count against the program.
+	Fetches bool
+	// Pieces serves asks for "references"; nil: they get the records themselves.
+	Pieces Pieces
+	// Parts is nil unless the program writes parts.
+	Parts PartRecords
 	// Worked is shared by the queues of a job, which run side by side: one has had a record done. It may be nil.
 	Worked *atomic.Bool
 
 	records     Records
-	ids         idList
-	order       batchOrder
 	errorColumn errorColumn
+	nextID      uint64
 
-	todo     []sharding.Run // not read yet
-	ready    []item         // read ahead; those from taken on are not handed out
-	taken    int
-	text     []byte
-	suspects []uint64
-	alone    bool   // the program holds one suspect, and gets nothing else
+	suspects supply
+	lost     supply // computed by a process that has ended before it closed its part
+	fresh    supply
 	left     uint64 // records without an answer
+
+	// Of the time in a session.
+	session           *Session    // nil: it is in none
+	leaving           atomic.Bool // it hands out no more; also read by a fetch
+	touched, hasEnded bool        // it is in Session.touched, or has been put into Session.endedQueues
+
+	last      lastProcess
+	lostParts int    // in a row, see maxLostParts
+	maxOpen   uint64 // how many of lost a part should have at most; 0: all
 
 	hasWorked bool    // the program has done a record, of this task or another
 	crashes   int     // records in a row that have crashed it
 	unproven  []Crash // not recorded yet, since the program may be at fault
 	dirty     bool    // there is something to flush
-	warning   string  // about the first row with a number that JSON lacks
+	warning   string  // the first
 	err       error   // the task cannot go on
 }
 
-// NewQueue returns a queue of the pending offsets, which are sorted. Their ids begin at firstID. hasWorked
-// says that the program has done records before.
+// lastProcess is what a process had of a queue at Session.Finish.
+type lastProcess struct {
+	held, computed runList
+	// hadSuspect: it held nothing but one suspect, of this queue or another.
+	hadSuspect bool
+}
+
+// NewQueue returns a queue of the pending offsets, which are sorted. In a session without other records their
+// ids are at least firstID. hasWorked says that the program has done records before.
 func NewQueue(records Records, pending []sharding.Run, firstID uint64, hasWorked bool) *Queue {
-	q := &Queue{records: records, todo: slices.Clone(pending), ids: idList{first: firstID, next: firstID}, hasWorked: hasWorked}
-	for _, run := range pending {
-		q.left += run.Count
+	q := &Queue{records: records, nextID: firstID, hasWorked: hasWorked}
+	for _, p := range q.supplies() {
+		p.queue = q
 	}
+	q.fresh.todo.push(pending...)
+	q.left = q.fresh.todo.count
 	return q
 }
 
+func (q *Queue) supplies() [3]*supply { return [...]*supply{&q.suspects, &q.lost, &q.fresh} }
+
 // NextID returns the first id that the queue has not used so far.
-func (q *Queue) NextID() uint64 { return q.ids.next }
+func (q *Queue) NextID() uint64 { return q.nextID }
 
 // IsComplete reports whether every record is done or has failed.
 func (q *Queue) IsComplete() bool { return q.left == 0 }
@@ -110,26 +136,28 @@ func (q *Queue) IsComplete() bool { return q.left == 0 }
 // failed.
 func (q *Queue) CrashesInARow() (inARow int, unproven []Crash) { return q.crashes, q.unproven }
 
-// Warning says what was left out of the rows; empty: nothing.
+// Warning says what was left out of the rows, or that batches were cut; empty: nothing.
 func (q *Queue) Warning() string { return q.warning }
 
-// Err returns why records cannot be read.
+// Err returns why the task cannot go on, through no fault of a record.
 func (q *Queue) Err() error { return q.err }
 
 // TakeBack takes back the records of a process that has ended. If it held one suspect and blame is set, that
 // record fails with the cause. If the program appears to fail for every record, and some have not run, it is
 // broken: the last records on which it did are not marked as failed, and the task should end.
+// It is broken too if it never gets to close a part, and then Err says so.
 func (q *Queue) TakeBack(cause string, blame bool) (broken bool) {
-	held := q.ids.heldOffsets()
-	blame = blame && q.alone
-	q.ids.clear()
-	clear(q.order.held)
-	q.alone = false
-	if !blame {
-		q.suspects = append(held, q.suspects...)
-		return false
+	last := q.last
+	q.last = lastProcess{}
+	q.lost.todo.pushFront(last.computed)
+	if !blame || !last.hadSuspect || last.held.count == 0 {
+		q.suspects.todo.pushFront(last.held)
+		if last.computed.count == 0 || blame && last.hadSuspect {
+			return false
+		}
+		return q.noteLostPart(last.computed.count, cause)
 	}
-	q.unproven = append(q.unproven, Crash{held[0], cause})
+	q.unproven = append(q.unproven, Crash{last.held.runs[0].First, cause})
 	q.crashes++
 	limit := brokenAfter
 	if q.hasWorked = q.hasWorked || q.Worked != nil && q.Worked.Load(); q.hasWorked {
@@ -152,29 +180,41 @@ func (q *Queue) TakeBack(cause string, blame bool) (broken bool) {
 	return false
 }
 
-// moveToFront makes one of the records that are left the first suspect, by its position among them. The program
-// must hold none.
+// noteLostPart counts a part with so many records of the queue. From the second on the next is to be smaller,
+// since its size may be what ends the process.
+func (q *Queue) noteLostPart(records uint64, cause string) (broken bool) {
+	q.lostParts++
+	if q.lostParts > 1 {
+		q.maxOpen = max(1, records/2)
+	}
+	if q.lostParts < maxLostParts {
+		return false
+	}
+	q.err = fmt.Errorf("the program ended %d times in a row before it had closed its part: %s", q.lostParts, cause)
+	return true
+}
+
+// moveToFront makes one of the records that are left the first suspect, by its position among them. The queue
+// must be in no session.
 func (q *Queue) moveToFront(position uint64) {
-	if position < uint64(len(q.suspects)) {
-		offset := q.suspects[position]
-		q.suspects = slices.Insert(slices.Delete(q.suspects, int(position), int(position)+1), 0, offset)
-		return
-	}
-	// What was read ahead is read again, since the text of a batch can have no gap.
-	unread := sharding.NewSet(q.todo...)
-	for _, it := range q.ready[q.taken:] {
-		unread.Add(it.offset)
-	}
-	position -= uint64(len(q.suspects))
-	for run := range unread.Ranges() {
-		if position < run.Count {
-			q.suspects = slices.Insert(q.suspects, 0, run.First+position)
-			unread.Remove(run.First + position)
-			break
+	for _, p := range q.supplies() {
+		if position < p.todo.count {
+			before, record := p.todo.pop(position), p.todo.pop(1)
+			p.todo.pushFront(before)
+			q.suspects.todo.pushFront(record)
+			return
 		}
-		position -= run.Count
+		position -= p.todo.count
 	}
-	q.todo, q.ready, q.taken, q.text = slices.Collect(unread.Ranges()), q.ready[:0], 0, q.text[:0]
+}
+
+// noteSurvival notes that the program has dealt with a record without a crash. So earlier crashes were the
+// fault of their records.
+func (q *Queue) noteSurvival() {
+	q.crashes = 0
+	if q.unproven != nil {
+		q.recordCrashes()
+	}
 }
 
 func (q *Queue) recordCrashes() {
@@ -218,135 +258,16 @@ func (q *Queue) flush() {
 	}
 }
 
-// handOut returns up to n records, and the id of the first. They and their text are valid until the next call
-// of it or readAhead.
-func (q *Queue) handOut(n uint64) (items []item, firstID uint64) {
-	if q.alone || q.err != nil {
-		return nil, 0
-	}
-	for len(q.suspects) > 0 {
-		// They come before what was read ahead, and are removed from it at once.
-		count, size := len(q.ready), len(q.text)
-		offset := q.suspects[0]
-		q.suspects = q.suspects[1:]
-		if q.readRecord(offset); q.err != nil {
-			return nil, 0
-		}
-		if one := q.ready[count:]; len(one) > 0 {
-			q.ready, q.text, q.alone = q.ready[:count], q.text[:size], true
-			return one, q.ids.addBatch(one)
-		}
-	}
-	q.readAhead(n)
-	if items = q.ready[q.taken:]; len(items) == 0 {
-		return nil, 0
-	}
-	items = items[:min(n, uint64(len(items)))]
-	q.taken += len(items)
-	firstID = q.ids.addBatch(items)
-	q.order.keep(firstID, items, q.text)
-	return items, firstID
-}
-
-// readAhead reads records until n are ready.
-func (q *Queue) readAhead(n uint64) {
-	if uint64(len(q.ready)-q.taken) >= n || len(q.todo) == 0 {
+// recordRow passes on the answer of a record that is done.
+func (q *Queue) recordRow(offset uint64, a *answer) {
+	if q.Parts != nil { // its row is null
+		record := sharding.Run{First: offset, Count: 1}
+		q.Parts.Release(record)
+		q.Parts.DoneInPart(record, rows.Receipt{})
 		return
 	}
-	q.dropTaken()
-	for uint64(len(q.ready)) < n && len(q.todo) > 0 && len(q.text) < maxBatchBytes && q.err == nil {
-		run := &q.todo[0]
-		q.readRecord(run.First)
-		if run.First, run.Count = run.First+1, run.Count-1; run.Count == 0 {
-			q.todo = q.todo[1:]
-		}
+	q.records.Done(offset, a.row)
+	if a.nonFinite != nil && q.warning == "" {
+		q.warning = `"` + *a.nonFinite + `" is NaN or infinite in a row, and is left out`
 	}
-}
-
-func (q *Queue) dropTaken() {
-	if q.taken == 0 {
-		return
-	}
-	shift := q.ready[q.taken-1].end
-	q.text = q.text[:copy(q.text, q.text[shift:])]
-	q.ready, q.taken = q.ready[:copy(q.ready, q.ready[q.taken:])], 0
-	for i := range q.ready {
-		it := &q.ready[i]
-		it.start, it.end = it.start-shift, it.end-shift
-	}
-}
-
-// readRecord appends a record to ready, unless it cannot be read.
-func (q *Queue) readRecord(offset uint64) {
-	text, err := q.records.AppendRecord(append(q.text, ','), offset)
-	q.hasFetched = q.Fetches
-	if err == nil {
-		q.errorColumn.noteRecord(offset, text[len(q.text)+1:])
-		q.ready = append(q.ready, item{offset, len(q.text), len(text)})
-		q.text = text
-	} else if _, ok := errors.AsType[*RecordError](err); ok {
-		q.records.Fail(offset, err.Error())
-		q.left--
-		q.dirty = true
-	} else {
-		q.err = err
-	}
-}
-
-// appendItems appends the line that hands out items.
-func (q *Queue) appendItems(dst []byte, items []item, firstID uint64) []byte {
-	dst = append(strconv.AppendUint(append(dst, `{"first":`...), firstID, 10), `,"records":[`...)
-	dst = append(dst, q.text[items[0].start+1:items[len(items)-1].end]...)
-	return append(dst, "]}\n"...)
-}
-
-// checkBatch returns an error unless a batch begins with the id first, and has a record for each row. Rows are matched
-// by their order, so with one too few, too many or out of place, none of them can be trusted.
-func (q *Queue) checkBatch(first uint64, rows []answer) error {
-	switch records := q.ids.batchSize(first); records {
-	case 0:
-		return errNoBatch(first)
-	case len(rows):
-		return q.order.check(first, rows)
-	default:
-		return fmt.Errorf(`"rows" has %d for a batch of %d: give each record a row, null or {"error": "why"}`, len(rows), records)
-	}
-}
-
-func errNoBatch(first uint64) error {
-	return fmt.Errorf(`the program holds no batch whose "first" is %d: repeat the number that came with "records"`, first)
-}
-
-// acceptAnswer records an answer.
-func (q *Queue) acceptAnswer(a *answer) error {
-	offset, ok := q.ids.release(a.id)
-	if !ok {
-		return errNotHeld(a.id)
-	}
-	if len(q.order.held) > 0 && q.ids.has(q.ids.batchStarts, a.id) {
-		q.order.forget(a.id)
-	}
-	q.left--
-	q.alone, q.dirty, q.crashes = false, true, 0
-	if a.failure != nil && !q.errorColumn.isPassedOn(offset, a) {
-		q.records.Fail(offset, a.message())
-	} else {
-		q.records.Done(offset, a.row)
-		if !q.hasWorked && q.Worked != nil {
-			q.Worked.Store(true)
-		}
-		q.hasWorked = true
-		if a.nonFinite != nil && q.warning == "" {
-			q.warning = `"` + *a.nonFinite + `" is NaN or infinite in a row, and is left out`
-		}
-	}
-	q.errorColumn.forget(offset)
-	if q.unproven != nil {
-		q.recordCrashes()
-	}
-	return nil
-}
-
-func errNotHeld(id uint64) error {
-	return fmt.Errorf(`the program does not hold a record with the id %d: answer each once; the ids of a batch count from its "first"`, id)
 }

@@ -10,10 +10,14 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/sharding"
 )
 
+// ProtocolVariable is for the environment of a program, and tells it which lines it may send.
+const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
+
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows" or "done"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split" or "times"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -74,11 +78,68 @@ func (a *answer) message() string {
 type request struct {
 	answers []answer // of "done"
 	// rows answer the batch that begins with the id first. They have no ids of their own.
-	rows              []answer
-	first             uint64
-	hasRows, hasFirst bool
-	next              uint64 // how many records the program asks for; 0: it does not ask
-	scan              scanner
+	rows               []answer
+	first              uint64
+	hasRows, hasFirst  bool
+	next               uint64 // how many records the program asks for; 0: it does not ask
+	references, values bool
+	computed           []sharding.Run // ids
+	part               *closedPart
+	split              *split
+	times              StageTimes
+	scan               scanner
+}
+
+// split is the value of "split".
+type split struct {
+	First *uint64
+	Error json.RawMessage
+}
+
+// isBatchKey reports whether parseBatchMember reads a key.
+func isBatchKey(key string) bool {
+	return key == "references" || key == "values" || key == "computed" || key == "part" || key == "split" || key == "times"
+}
+
+// parseBatchMember reads the value of a key that comes at most once for a batch, and so may allocate. If that is no
+// JSON, ok is false, and the scanner has the error.
+func (r *request) parseBatchMember(key string) (ok bool, err error) {
+	value, ok := r.scan.Value(maxDepth)
+	switch {
+	case !ok:
+	case key == "references":
+		r.references, err = parseBool(key, value)
+	case key == "values":
+		r.values, err = parseBool(key, value)
+	case key == "times":
+		r.times, err = parseStageTimes(value)
+	case key == "computed" && r.computed == nil:
+		r.computed, err = parseIDRuns(key, value)
+	case key == "part" && r.part == nil:
+		r.part, err = parseClosedPart(value)
+	case key == "split" && r.split == nil:
+		r.split = &split{Error: []byte("null")}
+		if !decodeObject(value, r.split) || r.split.First == nil {
+			err = errors.New(`want a batch for "split", like {"first": 17, "error": "why"}`)
+		}
+	default:
+		err = fmt.Errorf("%q comes twice on a line", key)
+	}
+	return ok, err
+}
+
+func parseBool(key string, value []byte) (bool, error) {
+	if string(value) != "true" && string(value) != "false" {
+		return false, fmt.Errorf("want true or false for %q", key)
+	}
+	return value[0] == 't', nil
+}
+
+// decodeObject reports whether value fits into a struct, and has no other keys.
+func decodeObject(value []byte, into any) bool {
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.DisallowUnknownFields()
+	return d.Decode(into) == nil
 }
 
 // parse reads a line. ours is false if its first key is none of protocolKeys.
@@ -86,6 +147,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	s := &r.scan
 	s.reset(line)
 	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
+	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
 	if !s.Consume('{') {
 		return false, nil
 	}
@@ -105,6 +167,10 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 				ok = s.Fail(want)
 			} else {
 				r.next, ok = s.wholeNumber(want)
+			}
+		case ok && isBatchKey(string(key)):
+			if ok, err = r.parseBatchMember(string(key)); err != nil {
+				return true, err
 			}
 		case !ours:
 			return false, nil
@@ -205,7 +271,7 @@ func checkOtherLine(line []byte) error {
 		switch name := string(key); {
 		case !ok:
 			return s.err()
-		case name == "next" || name == "first" || name == "rows" || name == "done":
+		case name == "next" || name == "first" || name == "rows" || name == "done" || isBatchKey(name):
 			return fmt.Errorf(`%q shares its line only with %s`, name, protocolKeys)
 		case name != "metrics" && name != "result":
 			return fmt.Errorf(`unknown key %q; want %s`, text.Clip(name, 60), protocolKeys)

@@ -3,14 +3,15 @@
 package warm
 
 import (
+	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
@@ -21,13 +22,15 @@ var endLine = []byte(`{"end":true}` + "\n")
 
 // ask is a "next" that is not answered yet.
 type ask struct {
-	conn *Conn
-	n    uint64
+	conn       *Conn
+	n          uint64
+	references bool // the program can read pieces
+	values     bool // it wants the records beside those
 }
 
 // Status is what a process has done so far.
 type Status struct {
-	// Ended: the queue is complete, or has an error.
+	// Ended: there are queues, and each is complete or has an error.
 	Ended bool
 	// Wrong is the first wrong line of the program. It gets no more records, and must be stopped.
 	Wrong error
@@ -39,8 +42,13 @@ type Status struct {
 	Unconfirmed bool
 	// RepeatsID: its last line had the identifier of its record, which the record before did not have.
 	RepeatsID bool
-	// Holds is how many records it has not answered.
+	// Holds is how many records it has neither answered nor computed.
 	Holds int
+	// Computed is how many records are in its open part, or in parts that are being staged.
+	Computed int
+	// WantsMore: an ask waits that only a further queue can fill, or all records are computed. If no queue
+	// comes, the caller calls NoMore, and Flush when Holds is 0.
+	WantsMore bool
 	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
 	Since time.Time
 	// Idle: it has asked on the socket before, but holds no records and does not ask for those that are left.
@@ -49,16 +57,53 @@ type Status struct {
 	MidLineSince time.Time
 }
 
-// Session is the worker's side of the protocol with one process. It is safe for concurrent use.
+// news is what of a Status makes Changed fire when it becomes true.
+type news struct{ wantsMore, allComputed, noneComputed bool }
+
+// Session is the worker's side of the protocol with one process. It is safe for concurrent use. Its exported fields
+// are set before the first call.
 type Session struct {
-	// Clock is that of Status.Since; nil: real time. It is set before the first call.
+	// Clock is that of Status.Since; nil: real time.
 	Clock *clock.Pausable
+	// Draws: a batch may have records of several queues, and one that would be short waits for Begin or NoMore.
+	Draws bool
+	// StagePart makes a closed part with so many rows durable, and returns its Part and Digest. Calls may overlap. It
+	// is set if, and only if, the queues have Parts.
+	StagePart func(ctx context.Context, path string, numRows uint64) (rows.Receipt, error)
 
-	changed chan struct{}
+	changed      chan struct{}
+	stagingTurns chan struct{} // has a value for each running StagePart
 
-	mu                    sync.Mutex
-	wake                  sync.Cond // for the goroutine that feeds a program on its standard input
-	queue                 *Queue    // nil: between tasks
+	mu   sync.Mutex
+	wake sync.Cond // after each dispatch
+
+	// Thousands of queues may wait for one part, so the work for a line never depends on their number.
+	queues      map[*Queue]struct{}
+	newest      *Queue   // the only one of a program that reads its standard input; nil: it has left
+	touched     []*Queue // since the last flushTouched
+	endedQueues []*Queue
+	noMore      bool // see NoMore
+
+	// What is to be handed out, in the order of the queues.
+	suspects, lost, fresh []*supply
+	halves                [][]*supply // of batches that were split; the last is next
+	fetching              *Queue      // whose records are being read in the background; nil: none
+	shortage              shortage    // of the first ask
+	items                 []item      // scratch of handOut
+
+	ids        idList
+	batchOrder batchOrder
+	hasSuspect bool // the program holds one suspect, and gets nothing else
+
+	computing  []*Conn // have sent "computed" since their last "flush"
+	wantsPart  bool    // the program gets no new records until it has closed its part
+	staging    []*stagingPart
+	numStaging int // records in staging
+	times      StageTimes
+
+	told      news
+	isDelayed bool // the program waits for the worker, so its time stands still
+
 	asks                  []ask
 	midLine               map[*Conn]time.Time // since when each waits for the rest of a line
 	usesSocket            bool                // it has asked there
@@ -75,7 +120,10 @@ type Session struct {
 
 // NewSession returns the session of a process that is about to start.
 func NewSession() *Session {
-	s := &Session{changed: make(chan struct{}, 1), midLine: map[*Conn]time.Time{}}
+	s := &Session{
+		changed: make(chan struct{}, 1), stagingTurns: make(chan struct{}, maxStaging),
+		queues: map[*Queue]struct{}{}, midLine: map[*Conn]time.Time{},
+	}
 	s.wake.L, s.order.known = &s.mu, new(RowShapes)
 	return s
 }
@@ -86,45 +134,38 @@ func (s *Session) ShareShapes(known *RowShapes) { s.order.known = known }
 // Changed gets a value when Status may have changed in a way that needs action.
 func (s *Session) Changed() <-chan struct{} { return s.changed }
 
-// Begin hands out the records of q, at once if the program has asked.
-func (s *Session) Begin(q *Queue) {
+// TakeStageTimes returns the sum of the program's "times" since the last call.
+func (s *Session) TakeStageTimes() StageTimes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queue, s.progressed = q, true
-	s.dispatch()
-}
-
-// Finish gives the queue back to the caller, with its rows flushed. After ErrExtraLine those that were in
-// doubt are dropped, and the queue cannot be used again.
-func (s *Session) Finish() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.queue.endWithholding(!errors.Is(s.wrong, ErrExtraLine))
-	if s.ended && s.wrong == nil && s.queue.ids.holds == 0 {
-		s.order.confirmShapes() // as many lines as records
-	}
-	s.queue.flush()
-	s.queue = nil
+	times := s.times
+	s.times = StageTimes{}
+	return times
 }
 
 // DropDoubtful forgets the rows that are unconfirmed, before the Finish of a task that ends unfinished.
 func (s *Session) DropDoubtful() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.order.isUnconfirmed() {
-		s.queue.endWithholding(false)
+	if s.order.isUnconfirmed() && s.newest != nil {
+		s.newest.endWithholding(false)
 		s.order.novel = nil
 	}
 }
 
-// Status may block while a record is fetched.
+// Status returns what the process has done so far.
 func (s *Session) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.flushTouched()
 	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since, InDoubt: s.order.inDoubt()}
-	if q := s.queue; q != nil {
-		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.ids.holds
-		st.Idle = s.usesSocket && !st.Ended && st.Holds == 0 && len(s.asks) == 0
+	st.Holds, st.Computed, st.WantsMore = s.ids.holds, s.ids.numComputed+s.numStaging, s.wantsMore()
+	if len(s.queues) > 0 {
+		st.Ended = len(s.endedQueues) == len(s.queues)
+		st.Idle = s.usesSocket && !st.Ended && st.Holds+st.Computed == 0 && len(s.asks) == 0
+	}
+	if s.isDelayed {
+		st.Since = s.Clock.Now()
 	}
 	for _, since := range s.midLine {
 		if st.MidLineSince.IsZero() || since.Before(st.MidLineSince) {
@@ -158,7 +199,7 @@ func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 func (s *Session) serveRequest(c *Conn, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.acceptAnswers(r); err != nil {
+	if err := s.acceptAnswers(c, r); err != nil {
 		s.rejectLocked(c, err)
 		return
 	}
@@ -171,44 +212,8 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 			s.hasAsked = true
 			s.notify() // the timeout for records begins
 		}
-		s.asks, s.usesSocket = append(s.asks, ask{c, r.next}), true
+		s.asks, s.usesSocket = append(s.asks, ask{c, r.next, r.references, r.values}), true
 	}
-}
-
-// acceptAnswers is called under mu.
-func (s *Session) acceptAnswers(r *request) error {
-	if r.hasRows {
-		if s.queue == nil {
-			return errNoBatch(r.first)
-		}
-		if err := s.queue.checkBatch(r.first, r.rows); err != nil {
-			return err
-		}
-	}
-	for i := range r.rows {
-		r.rows[i].id = r.first + uint64(i)
-		if err := s.acceptAnswer(&r.rows[i]); err != nil {
-			return err
-		}
-	}
-	for i := range r.answers {
-		if err := s.acceptAnswer(&r.answers[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// acceptAnswer is called under mu.
-func (s *Session) acceptAnswer(a *answer) error {
-	if s.queue == nil {
-		return errNotHeld(a.id)
-	}
-	err := s.queue.acceptAnswer(a)
-	if err == nil {
-		s.hasAsked, s.hasAnswered, s.progressed = true, true, true
-	}
-	return err
 }
 
 // reject notes a wrong line, and tells the program on c, which may be nil.
@@ -261,56 +266,60 @@ func (s *Session) dropAsks(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asks = slices.DeleteFunc(s.asks, func(a ask) bool { return a.conn == c })
+	s.computing = slices.DeleteFunc(s.computing, func(other *Conn) bool { return other == c })
 	s.dispatch()
 }
 
 // mayHandOut is called under mu.
-func (s *Session) mayHandOut() bool { return s.queue != nil && !s.halted && !s.ended && s.wrong == nil }
+func (s *Session) mayHandOut() bool { return !s.halted && !s.ended && s.wrong == nil }
 
-// handOut gives the program up to n records. Called under mu.
-func (s *Session) handOut(n uint64) (items []item, firstID uint64) {
-	// While the program holds records, only an answer shows that it is alive.
-	waits := s.queue.ids.holds > 0
-	items, firstID = s.queue.handOut(n)
-	s.progressed = s.progressed || !waits && len(items) > 0
-	return items, firstID
+// wantsMore is called under mu.
+func (s *Session) wantsMore() bool {
+	return s.shortage == lacksRecords && s.usesSocket && s.mayHandOut()
 }
 
 // dispatch flushes the rows, and then answers as many asks as it can. Called under mu.
 func (s *Session) dispatch() {
-	q := s.queue
-	if q != nil {
-		q.flush()
+	s.flushTouched()
+	s.shortage = noShortage
+	last := s.answerAsks()
+	if s.ids.holds == 0 && s.ids.numComputed > 0 {
+		if len(s.asks) == 0 {
+			_, s.shortage = s.nextSupplies()
+		}
+		if s.ended || s.shortage == waitsForProgram {
+			s.requestPart()
+		}
 	}
-	answered := s.answerAsks()
 	for _, c := range s.unsent {
 		_, _ = c.Write(c.batch) // the end of the process is noticed elsewhere
 		c.batch = c.batch[:0]
 	}
 	s.unsent = s.unsent[:0]
-	if answered > 0 && s.mayHandOut() {
-		q.readAhead(answered) // while the program works
+	if last.n > 0 && len(s.fresh) > 0 {
+		s.gather(s.fresh, last) // while the program works
 	}
 	s.noteProgress()
-	s.wake.Signal()
+	s.wake.Broadcast()
 }
 
-// noteProgress is called under mu after the queue has changed.
+// noteProgress is called under mu after the queues have changed.
 func (s *Session) noteProgress() {
-	if q := s.queue; q != nil && q.hasFetched {
-		q.hasFetched, s.progressed = false, true
-	}
+	s.flushTouched()
+	s.progressed = s.progressed || s.isDelayed
+	s.isDelayed = s.shortage == waitsForWorker || s.ids.holds == 0 && len(s.staging) > 0
 	if s.progressed {
 		s.since, s.progressed = s.Clock.Now(), false
 	}
-	if q := s.queue; q != nil && (q.IsComplete() || q.err != nil) {
+	was := s.told
+	s.told = news{s.wantsMore(), s.ids.holds == 0 && len(s.computing) > 0, s.ids.numComputed+s.numStaging == 0}
+	if s.told.wantsMore && !was.wantsMore || s.told.allComputed && !was.allComputed || s.told.noneComputed && !was.noneComputed {
 		s.notify()
 	}
 }
 
-// answerAsks adds the answers to the batches of their connections. It returns for how many records the last
-// answered ask was.
-func (s *Session) answerAsks() (last uint64) {
+// answerAsks adds the answers to the batches of their connections. It returns the last ask that has got records.
+func (s *Session) answerAsks() (last ask) {
 	answered := 0
 	for _, a := range s.asks {
 		c := a.conn
@@ -318,8 +327,9 @@ func (s *Session) answerAsks() (last uint64) {
 		if s.ended {
 			c.batch = append(c.batch, endLine...)
 		} else if s.mayHandOut() && was < maxBatchBytes && !c.isBehind() {
-			if items, firstID := s.handOut(a.n); len(items) > 0 {
-				c.batch, last = s.queue.appendItems(c.batch, items, firstID), a.n
+			c.batch = s.appendBatch(c.batch, a)
+			if len(c.batch) > was {
+				last = a
 			}
 		}
 		if len(c.batch) == was {
@@ -339,17 +349,19 @@ func (s *Session) awaitRecord(dst []byte) (_ []byte, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; !s.ended; s.wake.Wait() {
-		if !s.mayHandOut() || s.queue.ids.holds > 0 {
+		if !s.mayHandOut() || s.ids.holds > 0 {
 			continue
 		}
-		q := s.queue
-		items, id := s.handOut(1)
+		plan, start := s.planBatch(ask{n: 1}), len(dst)
+		if plan.count > 0 {
+			s.lineID = s.ids.next
+			dst = s.handOut(dst, plan)
+		}
 		s.noteProgress()
-		if len(items) == 1 {
-			s.lineID = id
-			record := q.text[items[0].start+1 : items[0].end]
-			s.order.expectRowFor(record)
-			return append(append(dst, record...), '\n'), true
+		if plan.count > 0 {
+			dst = slices.Delete(dst, start, start+1) // its comma
+			s.order.expectRowFor(dst[start:])
+			return append(dst, '\n'), true
 		}
 	}
 	return dst, false
@@ -379,8 +391,8 @@ func (s *Session) serveRow(a *answer) {
 
 // acceptRow is called under mu.
 func (s *Session) acceptRow(a *answer) error {
-	q := s.queue
-	if q == nil || q.ids.holds == 0 {
+	q := s.newest
+	if q == nil || s.ids.holds == 0 {
 		return ErrExtraLine
 	}
 	proven, err := s.order.check(a)

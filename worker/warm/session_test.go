@@ -216,10 +216,13 @@ func TestRowsThatRepeatAnIdentifier(t *testing.T) {
 		}
 		p.say(`{"first": 2, "rows": [` + rows + `]}` + "\n" + `{"unknown": 1}`)
 		got := p.read()
+		p.session.mu.Lock()
+		kept := len(p.session.batchOrder.held)
+		p.session.mu.Unlock()
 		p.session.Finish()
 		if err := p.session.Status().Wrong; want == "" {
-			if errors.Is(err, ErrRowOrder) || len(f.flushed) != 3 || len(q.order.held) != 2 {
-				t.Errorf("%s: %s; flushed %q, %d batches kept", rows, got, f.flushed, len(q.order.held))
+			if errors.Is(err, ErrRowOrder) || len(f.flushed) != 3 || kept != 2 {
+				t.Errorf("%s: %s; flushed %q, %d batches kept", rows, got, f.flushed, kept)
 			}
 		} else if !errors.Is(err, ErrRowOrder) || !strings.Contains(err.Error(), want) || len(f.flushed) > 0 {
 			t.Errorf("%s: %v, want %s; flushed %q", rows, err, want, f.flushed)
@@ -257,7 +260,7 @@ func TestWrongLines(t *testing.T) {
 		`{"next": "5"}`:                                 `want the number of records`,
 		`{"next": 1.5}`:                                 `want the number of records`,
 		`{"next": 1} {"next": 1}`:                       `want the end of the line at byte 13`,
-		`{"Next": 1}`:                                   `unknown key "Next"; want "next", "first", "rows" or "done"`,
+		`{"Next": 1}`:                                   `unknown key "Next"; want "next", "first", "rows", "done"`,
 		`{"next": 1, "row": []}`:                        `unknown key "row" beside`,
 		`{"rows": [{}]}`:                                `"first" and "rows" belong on one line`,
 		`{"first": 0, "next": 1}`:                       `"first" and "rows" belong on one line`,
@@ -304,21 +307,26 @@ func runCrashing(t *testing.T, q *Queue, isBad func(id uint64) bool) (processes 
 	t.Helper()
 	for !q.IsComplete() && !broken {
 		var batches [][]uint64
+		s := NewSession()
+		s.Begin(q)
 		for crashed := false; !crashed && !q.IsComplete(); {
 			var ids []uint64
-			items, firstID := q.handOut(4)
-			for _, it := range items {
+			firstID := s.ids.next
+			s.appendBatch(nil, ask{n: 4})
+			for _, it := range s.items {
 				ids, crashed = append(ids, it.offset), crashed || isBad(it.offset)
 			}
 			batches = append(batches, ids)
 			for i := 0; i < len(ids) && !crashed; i++ {
-				if err := q.acceptAnswer(&answer{id: firstID + uint64(i)}); err != nil {
+				if err := s.acceptAnswer(&answer{id: firstID + uint64(i)}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			q.readAhead(4)
-			q.flush()
+			if len(s.fresh) > 0 {
+				s.gather(s.fresh, ask{n: 4})
+			}
 		}
+		s.Finish()
 		processes, broken = append(processes, fmt.Sprint(batches)), q.TakeBack("exit code 9", true)
 	}
 	return processes, broken
@@ -432,22 +440,21 @@ func (sameRecords) Flush() error        { return nil }
 func BenchmarkBatch(b *testing.B) {
 	const n = 256
 	done := []byte(`{"first": 0, "rows": [` + strings.Repeat(`{"label": "cat", "score": 0.93}, `, n-1) + `null], "next": 256}`)
-	all := []sharding.Run{{Count: n}}
+	all := []sharding.Run{{Count: 1 << 60}}
 	q := NewQueue(sameRecords(`{"text":"`+strings.Repeat("x", 100)+`"}`), all, 0, false)
-	s := &Session{queue: q}
+	s := NewSession()
+	s.Begin(q)
 	var r request
 	var batch []byte
 	b.ReportAllocs()
 	for b.Loop() {
-		all[0] = sharding.Run{Count: n}
-		q.todo = all
-		items, firstID := q.handOut(n)
-		batch = q.appendItems(batch[:0], items, firstID)
+		firstID := s.ids.next
+		batch = s.appendBatch(batch[:0], ask{n: n})
 		if _, err := r.parse(done); err != nil {
 			b.Fatal(err)
 		}
 		r.first = firstID
-		if err := s.acceptAnswers(&r); err != nil {
+		if err := s.acceptAnswers(nil, &r); err != nil {
 			b.Fatal(err)
 		}
 	}

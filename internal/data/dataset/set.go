@@ -130,6 +130,9 @@ func (s *Set) GrownTo(records uint64) *Set {
 	return &grown
 }
 
+// IsInS3 reports whether reading a record may wait for S3.
+func (s *Set) IsInS3() bool { return s.at.bucketURL != "" }
+
 // IsRemote reports whether the records are objects in S3 or copies, which tasks need as local files.
 func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" || s.UsesCopies() }
 
