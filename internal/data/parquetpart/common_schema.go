@@ -25,7 +25,7 @@ func CommonSchema(a, b *Schema) (*Schema, error) {
 	}
 	for _, s := range []*Schema{a, b} {
 		if root.hasTypeOf(s.root) {
-			return &Schema{root: root, metadata: s.metadata}, nil
+			return &Schema{root: root, metadata: s.metadata, isPlain: s.isPlain}, nil
 		}
 	}
 	return &Schema{root: root, metadata: slices.DeleteFunc(slices.Clone(a.metadata), describesColumns)}, nil

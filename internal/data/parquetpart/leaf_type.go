@@ -4,6 +4,7 @@ package parquetpart
 
 import (
 	"fmt"
+	"math"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -153,7 +154,7 @@ func newLeaf(physical format.Type, logical format.LogicalTypeValue) *field {
 		e.ConvertedType.Set(deprecated.Int8 + deprecated.ConvertedType(bits.Len8(uint8(t.BitWidth/16))))
 	case *format.DecimalType:
 		e.ConvertedType, e.Precision, e.Scale = thrift.New(deprecated.Decimal), thrift.New(t.Precision), thrift.New(t.Scale)
-		e.TypeLength.Set(decimalWidth(t.Precision))
+		e.TypeLength.Set(int32(math.Ceil((float64(t.Precision)*math.Log2(10) + 1) / 8))) // the least, as pyarrow writes it
 	}
 	return &field{kind: leafField, element: e, arrow: arrowTypeOf(&e)}
 }

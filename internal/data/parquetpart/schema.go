@@ -16,6 +16,8 @@ type Schema struct {
 	root *field
 	// metadata is that of the footer, without the keys that this package reads.
 	metadata []format.KeyValue
+	// isPlain marks that of a file without arrowSchemaKey. With one, polars would see other types.
+	isPlain bool
 }
 
 func newSchema(footer *format.FileMetaData) (*Schema, error) {
@@ -23,7 +25,7 @@ func newSchema(footer *format.FileMetaData) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Schema{root: root}
+	s := &Schema{root: root, isPlain: true}
 	for i, leaf := range s.leafColumns() {
 		if leaf.element.Type.V != format.ByteArray && leaf.valueWidth() <= 0 {
 			return nil, errDamaged
@@ -37,6 +39,7 @@ func newSchema(footer *format.FileMetaData) (*Schema, error) {
 	}
 	for _, pair := range footer.KeyValueMetadata {
 		if pair.Key == arrowSchemaKey {
+			s.isPlain = false
 			err = applyArrowSchema(root, pair.Value)
 		} else if pair.Key != originalRowsKey && pair.Key != exactSchemaKey {
 			s.metadata = append(s.metadata, pair)
@@ -114,12 +117,15 @@ func (s *Schema) withMetadataOf(part *Schema) *Schema {
 			metadata = append(metadata, pair)
 		}
 	}
-	return &Schema{root: s.root, metadata: metadata}
+	return &Schema{root: s.root, metadata: metadata, isPlain: s.isPlain}
 }
 
 func (s *Schema) leafColumns() []leafColumn { return s.root.appendLeaves(nil, leafColumn{}) }
 
 func (s *Schema) footerMetadata() []format.KeyValue {
+	if s.isPlain {
+		return slices.Clip(s.metadata)
+	}
 	return append(slices.Clip(s.metadata), format.KeyValue{Key: arrowSchemaKey, Value: encodeArrowSchema(s.root, s.metadata)})
 }
 
