@@ -28,6 +28,8 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 		return "`checkpoint: {ranks: rank0}`"
 	case len(spec.GetCheckpoint().GetMatchParams()) > 0 || spec.GetCheckpoint().GetMatchIndex():
 		return "`checkpoint.match`"
+	case hasMapKeyOfFormat9(spec.GetSpace().GetMap()):
+		return "a map with `batch`, `columns`, `typed`, `copy`, a list or WebDataset"
 	case len(spec.GetMetric().GetOver()) > 0:
 		return "`metric.over`"
 	case spec.GetHasFormats() && (hasFormatForFalse(spec.GetRun()) || slices.ContainsFunc(spec.GetCommand(), hasFormatForFalse)):
@@ -48,4 +50,9 @@ func hasFormatForFalse(template string) bool {
 
 func hasDistribution(p *volleyv1.Param) bool {
 	return len(p.GetFloatRange().GetQuantiles())+len(p.GetChoices().GetWeights()) > 0 || p.GetFloatRange().GetMultipleOf() != 0
+}
+
+func hasMapKeyOfFormat9(m *volleyv1.Map) bool {
+	return m.GetBatch() > 0 || len(m.GetColumns()) > 0 || m.GetTyped() || m.GetCopy() || m.GetOverList() != "" ||
+		m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_WEBDATASET
 }

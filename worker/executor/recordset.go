@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/tasksocket"
 )
 
 // recordSet is the data of a map, which has either Map.data or Map.manifest. It is immutable.
@@ -49,6 +50,11 @@ func (d dataSet) openReader(ctx context.Context) *dataset.Reader {
 		r.SetLocalPath(d.objects.Path)
 	}
 	return r
+}
+
+// openServer returns a server of the data that has the job's credentials.
+func (d dataSet) openServer(ctx context.Context) tasksocket.DataServer {
+	return dataset.NewReadServer(d.job.withCredentials(ctx), d.Set)
 }
 
 func (d dataSet) recordsOf(index, count uint64) ([]sharding.Run, error) {

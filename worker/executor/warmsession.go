@@ -14,6 +14,7 @@ import (
 // Nothing of t is kept, since the process outlives it.
 func (s *Slot) setUpSession(w *WarmProgram, t *Task) {
 	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable)
+	s.sock.SetData(s.prep.data.openServer)
 	if !writesParts(t.Spec) {
 		return
 	}

@@ -83,6 +83,7 @@ type Socket struct {
 	rows      Rows            // of the current task; nil: it is not of a map
 	rowsLate  bool            // the task was running before SetRows could be called
 	session   *warm.Session   // of the current process; nil: it is not a warm program
+	openData  func(context.Context) DataServer
 	report    selfreport.Report
 	conns     map[net.Conn]struct{}
 	idle      *sync.Cond // signalled when a connection ends
@@ -156,6 +157,16 @@ func (s *Socket) SetSession(session *warm.Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.session = session
+	if session == nil {
+		s.openData = nil
+	}
+}
+
+// SetData sets what serves each connection on which the next warm program reads its data.
+func (s *Socket) SetData(open func(context.Context) DataServer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.openData = open
 }
 
 // Interim returns what the current task has reported so far. It may be called from any goroutine.
@@ -296,7 +307,8 @@ func (s *Socket) acceptPending(fd int) {
 			conn = s.session.Accept(conn)
 		}
 		s.conns[conn] = struct{}{}
-		s.loop.Go(func() { s.serve(conn) })
+		openData := s.openData
+		s.loop.Go(func() { s.serve(conn, openData) })
 	}
 }
 
@@ -310,7 +322,7 @@ func (s *Socket) connLimit() int {
 
 // serve reads lines and answers invalid ones with an error. All valid lines count, even if the task hangs
 // up or does not read the answers.
-func (s *Socket) serve(conn net.Conn) {
+func (s *Socket) serve(conn net.Conn, openData func(context.Context) DataServer) {
 	in := lineReader{r: bufio.NewReaderSize(conn, 1024), max: maxLine}
 	program, isWarm := conn.(*warm.Conn)
 	if isWarm {
@@ -340,6 +352,10 @@ func (s *Socket) serve(conn net.Conn) {
 				break
 			}
 			continue
+		}
+		if isWarm && openData != nil && isReadLine(line) {
+			serveDataReads(program.Conn, &in, line, openData)
+			break
 		}
 		if isWarm && program.Serve(line) {
 			continue

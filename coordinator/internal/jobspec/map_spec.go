@@ -55,6 +55,8 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return request.Invalid("map.serve_lines needs map.serve")
 	case m.GetServe() && (len(spec.GetLimits()) > 0 || spec.GetCheckpoint() != nil):
 		return request.Invalid("map.serve excludes limits and checkpoint: they are for one task, and a warm program works for many")
+	case len(d.GetSchema()) > dataset.MaxSchemaBytes:
+		return request.Invalid("map.data.schema has %d bytes: at most %d are possible", len(d.GetSchema()), dataset.MaxSchemaBytes)
 	case len(d.GetEarlierRows()) > 0:
 		return request.Invalid("map.data.earlier_rows is set by the coordinator: leave it empty, and submit with reuse")
 	case d.GetRecords() == 0 || d.GetRecords() > maxMapRecords:

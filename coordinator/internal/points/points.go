@@ -67,6 +67,9 @@ func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) 
 	}
 	p.Set, p.Records = p.shared.set, p.shared.set.NewReader(remote.WithClient(ctx, p.shared.s3))
 	p.Records.SkipFileChecks()
+	if p.Spec.GetResults().GetWrittenByTasks() || p.Set.HasSamples() {
+		p.Records.SkipBulk()
+	}
 	return nil
 }
 

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -37,6 +36,13 @@ type BuildOptions struct {
 	Sheet string
 	// Partitions: directories such as year=2024 give the rows of their files a field.
 	Partitions bool
+	// NoPartitions: not even those below a folder, or below the root of a glob with Map.typed.
+	NoPartitions bool
+	// HashValues identifies rows of Parquet by their values and types, and not by their JSON. That is much
+	// faster, and gives other identities. Map.typed implies it.
+	HashValues bool
+	// CacheDir keeps such identities, and those of samples, for objects in S3. Empty: they are always read.
+	CacheDir string
 	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
 	Temporary bool
 	// Send: nodes may not see local files, so they are copied to blobs, up to MaxSentBytes.
@@ -61,7 +67,7 @@ func limitOr(value, limit int64) int64 {
 //
 // Without m.Format a pattern is FILES, however many files it matches: a job must not change its meaning
 // when all but one are gone. One file is a table, of lines unless its name or m.Delimiter says otherwise.
-// With the format of a table, a pattern is the records of all its files. A bad record is an error here,
+// With the format of a table, a pattern is the records of all its files. A folder of Parquet is a table. A bad record is an error here,
 // with file and line, not in the middle of the job.
 func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ *Built, err error) {
 	if err := sharding.CheckShard(m.GetShard()); err != nil {
@@ -70,7 +76,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, fmt.Errorf("build the data set: %w", err)
 	}
-	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}}
+	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}, selected: newSelection(m.GetColumns())}
 	pattern, err := b.list()
 	if err != nil {
 		return nil, err
@@ -78,7 +84,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if b.found.n == 0 {
 		return nil, overError(m.GetOver(), "only names that begin with _ match, which are left out of a table unless the pattern has the _ too")
 	}
-	options, isTable, err := tableOptions(m, o, pattern)
+	options, isTable, err := tableOptions(m, b.mapFormat, o, pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -99,12 +105,12 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
-func tableOptions(m *volleyv1.Map, more BuildOptions, pattern bool) (o table.Options, isTable bool, err error) {
-	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], m.GetFormat())), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding(), Head: more.Head, Sheet: more.Sheet}
+func tableOptions(m *volleyv1.Map, format volleyv1.MapFormat, more BuildOptions, pattern bool) (o table.Options, isTable bool, err error) {
+	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], format)), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding(), Head: more.Head, Sheet: more.Sheet}
 	const noTable = "each file is a record, and is not read as a table; write `format: csv` for the rows of all files"
-	switch isTable = m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES && (o.Format != table.Auto || !pattern); {
+	switch isTable = format != volleyv1.MapFormat_MAP_FORMAT_FILES && (o.Format != table.Auto || !pattern); {
 	case isTable && o.Format < 0:
-		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet, xlsx or files", Offset: -1}
+		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet, xlsx, webdataset or files", Offset: -1}
 	case !isTable && o.Delimiter != "":
 		err = &sharding.Error{Path: "map.delimiter", Value: o.Delimiter, Msg: noTable, Offset: -1}
 	case !isTable && o.Encoding != "":
@@ -115,6 +121,10 @@ func tableOptions(m *volleyv1.Map, more BuildOptions, pattern bool) (o table.Opt
 		err = &sharding.Error{Path: "map.skip", Msg: noTable, Offset: -1}
 	case !isTable && o.Sheet != "":
 		err = &sharding.Error{Path: "map.sheet", Value: o.Sheet, Msg: "each file is a record, and is not read as a table; write `format: xlsx` for the rows of all files", Offset: -1}
+	case !isTable && len(m.GetColumns()) > 0 && !m.GetTyped():
+		err = &sharding.Error{Path: "map.columns", Msg: noTable, Offset: -1}
+	case format == formatSamples && (o.Delimiter != "" || o.Encoding != "" || !o.Head.IsZero()):
+		err = &sharding.Error{Path: "map.format", Msg: "samples are no text: remove `delimiter`, `encoding`, `header` and `skip`", Offset: -1}
 	case !isTable && more.Partitions:
 		err = &sharding.Error{Path: "map.partitions", Msg: noTable, Offset: -1}
 	}
@@ -132,6 +142,13 @@ type builder struct {
 	bytes int64 // of all files
 	// newest is their last modification time, in Unix nanoseconds.
 	newest int64
+	// mapFormat and isFolder are as in listing.
+	mapFormat volleyv1.MapFormat
+	isFolder  bool
+
+	selected selection
+	// schema is stored if its Records are set.
+	schema schema
 
 	blobs  *blobFile
 	index  index
@@ -145,41 +162,18 @@ type builder struct {
 
 // list finds the files. pattern is false if `over` is the name of one.
 func (b *builder) list() (pattern bool, err error) {
-	over := b.m.GetOver()
-	format, isMarker := b.m.GetFormat(), markerFilter(b.at.dir, over)
-	hasRows := format != volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && format != volleyv1.MapFormat_MAP_FORMAT_FILES
-	add := func(f listedFile) {
-		isLock := format == volleyv1.MapFormat_MAP_FORMAT_XLSX && strings.HasPrefix(filepath.Base(f.name), "~$") // of a workbook that is open in Excel
-		if hasRows && isMarker(f.name) || isLock {
-			return
-		}
+	found, err := listFiles(b.ctx, b.at.dir, b.m)
+	b.at.bucketURL, b.mapFormat, b.isFolder = found.bucketURL, found.format, found.isFolder
+	for _, f := range found.files {
 		b.found.add(f)
 		b.bytes, b.newest = b.bytes+f.size, max(b.newest, f.modTime)
 	}
-	if remote.IsURL(over) {
-		objects, err := remote.List(b.ctx, over)
-		if errors.Is(err, remote.ErrNoMatch) {
-			return false, noRecordsError(over, "%v", err)
-		}
-		if err != nil {
-			return false, overError(over, "%v", err)
-		}
-		for _, o := range objects {
-			add(listedFile{name: o.Key, size: o.Size, modTime: o.Modified.UnixNano(), etag: o.ETag})
-		}
-		b.at.bucketURL = strings.TrimSuffix(objects[0].URL, objects[0].Key)
-		return objects[0].URL != over, nil
-	}
-	found, err := sharding.SearchFiles(b.ctx, b.at.dir, over)
-	for _, f := range found.Files {
-		add(listedFile{name: f.Name(b.at.dir), size: f.Size, modTime: f.ModTime})
-	}
-	for _, link := range found.DeadLinks[:min(len(found.DeadLinks), maxWarnings)] {
+	for _, link := range found.deadLinks[:min(len(found.deadLinks), maxWarnings)] {
 		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
 			Name: sharding.FoundFile{Path: link}.Name(b.at.dir), Msg: "this link leads nowhere, and is left out", Hint: "remove it, or restore its target",
 		}})
 	}
-	return found.IsPattern, err
+	return found.isPattern, err
 }
 
 func (b *builder) build(options table.Options, isTable bool) (err error) {
@@ -193,6 +187,9 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 		err = b.addFiles()
 	}
 	if err != nil {
+		return err
+	}
+	if err := b.addSchema(); err != nil {
 		return err
 	}
 	if len(b.index.files.data) > maxBlobInMemory/2 {
@@ -215,6 +212,41 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 	b.data.Tasks = layout.Tasks()
 	b.data.Layout, err = b.blobs.put(layout.Encode())
 	return err
+}
+
+// addSchema sets DataSet.schema, and makes the choice of columns and their types part of each identity.
+func (b *builder) addSchema() (err error) {
+	if b.schema.Records != "" {
+		if b.data.Schema, err = b.schema.encode(b.m.GetOver()); err != nil {
+			return err
+		}
+	}
+	shared, names := uint64(0), slices.Clone(b.m.GetColumns())
+	if b.m.GetTyped() {
+		shared = b.schema.identity()
+		slices.Sort(names) // other programs may read a file of records by position
+	}
+	if len(names) > 0 {
+		shared ^= identityOf(appendText([]byte{hashedColumns}, strings.Join(names, "\x00")))
+	}
+	if shared == 0 {
+		return nil
+	}
+	return (&Built{data: b.data, blobs: b.blobs}).changeIdentities(b.ctx, func(_, id uint64) uint64 { return id ^ shared })
+}
+
+// describeFiles sets the schema of a map over files with Map.typed.
+func (b *builder) describeFiles() error {
+	columns := append(slices.Clone(fileColumns), bytesColumn)
+	if err := checkSelected(b.m.GetColumns(), columns); err != nil {
+		return err
+	}
+	b.schema = schema{Records: recordsAreFiles, NamePrefix: b.at.bucketURL}
+	b.schema.Columns = slices.DeleteFunc(columns, func(name string) bool { return name != "file" && !b.selected.has(name) })
+	if filepath.IsAbs(b.m.GetOver()) && !filepath.IsAbs(b.found.at(0).name) {
+		b.schema.NamePrefix = b.at.dir
+	}
+	return nil
 }
 
 // firstPath returns the path of the first file, or of a folder above it; empty in S3.
@@ -254,6 +286,11 @@ func (b *builder) sendsFiles() bool {
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
 	b.warnings = warnOfLFSPointers(b.at, &b.found)
+	if b.m.GetTyped() {
+		if err := b.describeFiles(); err != nil {
+			return err
+		}
+	}
 	var contents []uint64
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
 		var err error

@@ -337,7 +337,7 @@ func TestChangeWhileReading(t *testing.T) {
 			b := &builder{ctx: t.Context(), m: m, o: o, at: location{dir: write(t, t.TempDir(), files{"d.txt": "a\n"})}, data: &volleyv1.DataSet{}}
 			pattern, err := b.list()
 			must(t, err)
-			options, isTable, err := tableOptions(m, BuildOptions{}, pattern)
+			options, isTable, err := tableOptions(m, m.GetFormat(), BuildOptions{}, pattern)
 			must(t, err)
 			b.blobs, err = newBlobFile()
 			must(t, err)

@@ -82,18 +82,25 @@ func (b *Built) AddToIdentities(ctx context.Context, extra map[uint64][]byte) er
 	if len(extra) == 0 {
 		return nil
 	}
+	return b.changeIdentities(ctx, func(record, id uint64) uint64 {
+		if more, ok := extra[record]; ok {
+			return identityOf(append(binary.LittleEndian.AppendUint64([]byte{hashedExtra}, id), more...))
+		}
+		return id
+	})
+}
+
+func (b *Built) changeIdentities(ctx context.Context, change func(record, id uint64) uint64) error {
+	var reader PieceReader
 	for _, pieces := range []*[]*volleyv1.IdentityPiece{&b.data.Identities, &b.data.StatIdentities} {
 		w, record := pieceWriter{blobs: b.blobs}, uint64(0)
 		for _, p := range *pieces {
-			ids, sizes, err := ReadPiece(ctx, b, p)
+			ids, sizes, err := reader.Read(ctx, b, p)
 			if err != nil {
 				return err
 			}
 			for i, id := range ids {
-				if more, ok := extra[record]; ok {
-					id = identityOf(append(binary.LittleEndian.AppendUint64([]byte{hashedExtra}, id), more...))
-				}
-				if err := w.add(id, sizes[i]); err != nil {
+				if err := w.add(change(record, id), sizes[i]); err != nil {
 					return err
 				}
 				record++

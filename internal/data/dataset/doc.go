@@ -8,6 +8,9 @@
 // on a worker or in the coordinator. A Set is immutable; each goroutine reads records with a Reader of
 // its own, which blocks on the file system or on S3.
 //
+// A program may read Parquet and samples itself: Reader.AppendPieces says where its records are, and a ReadServer
+// gives it their bytes. With Map.typed the types of the columns, which all records decide, are part of each identity.
+//
 // Files and large tables are read in place. One whose size or modification time is not as listed is an
 // error: its identities, and the positions of its records, would be wrong. Errors about the data or the
 // job file are *sharding.Error or *table.Error.

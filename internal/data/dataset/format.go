@@ -11,14 +11,15 @@ import (
 
 // mapFormats has the format of a map for each format of tables.
 var mapFormats = [...]volleyv1.MapFormat{
-	table.Auto:      volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED,
-	table.Lines:     volleyv1.MapFormat_MAP_FORMAT_LINES,
-	table.CSV:       volleyv1.MapFormat_MAP_FORMAT_CSV,
-	table.TSV:       volleyv1.MapFormat_MAP_FORMAT_TSV,
-	table.JSONLines: volleyv1.MapFormat_MAP_FORMAT_JSONL,
-	table.JSON:      volleyv1.MapFormat_MAP_FORMAT_JSON,
-	table.Parquet:   volleyv1.MapFormat_MAP_FORMAT_PARQUET,
-	table.Workbook:  volleyv1.MapFormat_MAP_FORMAT_XLSX,
+	table.Auto:       volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED,
+	table.Lines:      volleyv1.MapFormat_MAP_FORMAT_LINES,
+	table.CSV:        volleyv1.MapFormat_MAP_FORMAT_CSV,
+	table.TSV:        volleyv1.MapFormat_MAP_FORMAT_TSV,
+	table.JSONLines:  volleyv1.MapFormat_MAP_FORMAT_JSONL,
+	table.JSON:       volleyv1.MapFormat_MAP_FORMAT_JSON,
+	table.Parquet:    volleyv1.MapFormat_MAP_FORMAT_PARQUET,
+	table.Workbook:   volleyv1.MapFormat_MAP_FORMAT_XLSX,
+	table.WebDataset: volleyv1.MapFormat_MAP_FORMAT_WEBDATASET,
 }
 
 // fileColumns are the parameters of a record that is a file.

@@ -26,6 +26,8 @@ func CheckGrow(spec *volleyv1.JobSpec, seeds *Reader) error {
 		return fmt.Errorf("map.grow.maxRecords is %d: it must be from %d (the records of map.over) to %d", most, data.GetRecords(), MaxGrownRecords)
 	case m.GetShard() != nil:
 		conflict = "map.shard: each record starts as soon as it is found; use map.serve to save the start of a process"
+	case m.GetTyped() || m.GetBatch() > 0 || seeds.set.HasSamples():
+		conflict = "map.typed, map.batch or samples: added records come one by one, as JSON"
 	case seeds.set.isFiles():
 		conflict = "a map over files: list the first records in a table"
 	case data.GetSharedPath() != "" || data.GetOpenColumns():

@@ -117,7 +117,7 @@ func parseIndex(b []byte, copies int) (*index, error) {
 	records := uint64(0)
 	for n := d.count(); n > 0; n-- {
 		t := tableFile{first: records, records: d.upTo(sharding.MaxRecords - records)}
-		t.dialect, t.copy, t.offset = int(d.upTo(maxBlobInMemory)), int(d.upTo(uint64(copies))), int64(d.upTo(MaxSentBytes))
+		t.dialect, t.copy, t.offset = int(d.upTo(maxBlobInMemory)), int(d.upTo(uint64(copies))), int64(d.upTo(1<<62))
 		if t.records == 0 || t.dialect >= len(x.dialects) {
 			return nil, errIndex
 		}

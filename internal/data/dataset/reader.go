@@ -43,6 +43,42 @@ func (r *Reader) SetLocalPath(localPath func(record uint64) string) { r.localPat
 // listing results, where only their names matter.
 func (r *Reader) SkipFileChecks() { r.unchecked = true }
 
+// SkipBulk leaves lists and binary values out of the records of Parquet and WebDataset. Call it before the first read.
+func (r *Reader) SkipBulk() { r.cursor.view.NoBulk = true }
+
+// HasPieces reports whether a program can read the records itself, through a ReadServer.
+func (r *Reader) HasPieces() bool { return r.set.hasPieces }
+
+// AppendPieces appends a JSON object for each file that has some of the records, with commas between them:
+//
+//	{"file": 3, "name": "a.parquet", "size": 9000, "record": 1017, "row": 17, "count": 256, "partitions": {"year": 2024}}
+//
+// record counts in the data set, and row in the file. It reads no data, but fails if a local file has changed.
+func (r *Reader) AppendPieces(dst []byte, records sharding.Run) ([]byte, error) {
+	s := r.set
+	for record := records.First; record < records.End(); {
+		if err := r.checkRange(record); err != nil {
+			return dst, err
+		}
+		file := s.index.fileOf(record)
+		f, t := s.index.files.at(file), s.index.tables[file]
+		if t.copy == 0 && s.at.bucketURL == "" {
+			if err := s.at.check(f); err != nil {
+				return dst, cmp.Or(sharding.NotOnThisNode(s.at.path(f)), err)
+			}
+		}
+		if record > records.First {
+			dst = append(dst, ',')
+		}
+		count := min(records.End(), t.first+t.records) - record
+		partitions := bytes.TrimPrefix(appendMembers(nil, s.index.partitions.fieldsOf(f.name, table.Parquet)), []byte(","))
+		dst = fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"record":%d,"row":%d,"count":%d,"partitions":{%s}}`,
+			file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, record, record-t.first, count, partitions)
+		record += count
+	}
+	return dst, nil
+}
+
 // SetAdded makes successive records readable that rows have added to the map, in place of those of the last call.
 func (r *Reader) SetAdded(first uint64, records ...string) { r.firstAdded, r.added = first, records }
 
@@ -157,7 +193,7 @@ func (r *Reader) readFields(record uint64) (err error) {
 	if r.fields, err = r.cursor.dialect.Fields(r.fields[:0], raw); err != nil {
 		return fmt.Errorf("%s: %w", r.Describe(record), err)
 	}
-	r.fields = appendMissing(r.fields, r.cursor.partitions)
+	r.fields = r.set.selected.keepFields(appendMissing(r.fields, r.cursor.partitions))
 	return nil
 }
 
@@ -192,10 +228,28 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 	if err != nil {
 		return dst, fmt.Errorf("%s: %w", r.Describe(record), err)
 	}
-	if len(r.cursor.partitions) == 0 {
-		return out, nil
+	if len(r.cursor.partitions) > 0 {
+		out = addMembers(out, len(dst), r.membersFor(raw))
 	}
-	return addMembers(out, len(dst), r.membersFor(raw)), nil
+	if r.set.HasSamples() {
+		return r.addAbsentMembers(out, len(dst)), nil
+	}
+	return r.set.selected.keepMembers(out, len(dst)), nil
+}
+
+// addAbsentMembers gives the sample that is text[start:] a null for each ending that it lacks.
+func (r *Reader) addAbsentMembers(text []byte, start int) []byte {
+	if r.cursor.view.NoBulk {
+		return text
+	}
+	r.fields, _ = r.cursor.dialect.Fields(r.fields[:0], text[start:]) // it was just written
+	own := len(r.fields)
+	for _, name := range r.set.data.GetColumns() {
+		if !slices.ContainsFunc(r.fields[:own], func(f table.Field) bool { return f.Name == name }) {
+			r.fields = append(r.fields, table.Field{Name: name, Kind: table.Null})
+		}
+	}
+	return addMembers(text, start, appendMembers(nil, r.fields[own:]))
 }
 
 // membersFor returns what the directories of the open file add to one of its records, as appendMembers writes it.
@@ -243,7 +297,7 @@ func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
 // headerLine returns the header as WriteRecords writes it.
 func (r *Reader) headerLine() []byte {
 	first := &r.set.index.dialects[0]
-	if len(r.set.index.partitions) == 0 {
+	if len(r.set.index.partitions) == 0 && r.set.selected == nil {
 		return first.AppendStandard(nil, first.Header())
 	}
 	var names []table.Field
@@ -270,6 +324,10 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	}
 	raw, err := r.cursor.read(record)
 	first := &r.set.index.dialects[0]
+	if err == nil && (r.set.HasSamples() || r.set.selected != nil && hasObjects(first.Format)) {
+		r.line, err = r.AppendJSON(r.line[:0], record)
+		return r.line, err
+	}
 	partitions := len(r.cursor.partitions)
 	if err == nil && partitions > 0 && hasObjects(first.Format) {
 		r.line = addMembers(append(r.line[:0], raw...), 0, r.membersFor(raw))
@@ -278,7 +336,7 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	if err != nil || !isDelimited(first.Format) {
 		return raw, err
 	}
-	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() && partitions == 0 {
+	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() && partitions == 0 && r.set.selected == nil {
 		r.line = d.AppendStandard(r.line[:0], raw)
 		return r.line, nil
 	}
@@ -304,9 +362,17 @@ func (r *Reader) Describe(record uint64) string {
 	case s.isFiles():
 		return s.at.label(s.index.files.at(int(record)))
 	}
-	if _, err := r.cursor.read(record); err == nil {
+	file := s.index.fileOf(record)
+	if t := s.index.tables[file]; s.index.dialects[t.dialect].Format == table.Parquet {
+		return fmt.Sprintf("%s:%d", s.at.label(s.index.files.at(file)), record-t.first+1)
+	}
+	if s.HasSamples() {
+		if point, err := r.Point(record); err == nil {
+			key, _ := point.Get(table.KeyColumn)
+			return r.cursor.label + ":" + key.String()
+		}
+	} else if _, err := r.cursor.read(record); err == nil {
 		return fmt.Sprintf("%s:%d", r.cursor.label, r.cursor.r.Line())
 	}
-	file := s.index.fileOf(record)
 	return fmt.Sprintf("%s, record %d", s.at.label(s.index.files.at(file)), record-s.index.tables[file].first+1)
 }

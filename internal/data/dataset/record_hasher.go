@@ -13,13 +13,16 @@ import (
 // What is hashed begins with one of these. Changing them, or anything that follows, reruns every
 // record of every user.
 const (
-	hashedLine   = 'l'
-	hashedRow    = 'r'
-	hashedObject = 'o'
-	hashedFile   = 'f'
-	hashedStat   = 's'
-	hashedS3     = '3'
-	hashedExtra  = 'x'
+	hashedLine    = 'l'
+	hashedRow     = 'r'
+	hashedObject  = 'o'
+	hashedFile    = 'f'
+	hashedStat    = 's'
+	hashedS3      = '3'
+	hashedExtra   = 'x'
+	hashedValues  = 'v'
+	hashedSchema  = 't'
+	hashedColumns = 'c'
 )
 
 // These mark a table without a header, and each field that a partition gives.
@@ -44,6 +47,7 @@ type recordHasher struct {
 	prefix    int           // bytes of buf that all records share
 	fields    []table.Field // scratch
 	order     fieldOrder
+	selected  selection
 	// givesParams says that tasks get the fields of a record as parameters. hasWrittenNumbers is set once
 	// such a record has got hashedAsWritten.
 	givesParams, hasWrittenNumbers bool
@@ -53,6 +57,8 @@ type recordHasher struct {
 func (h *recordHasher) reset(d table.Dialect, columns []string, partitions []table.Field) {
 	h.dialect, h.delimiter = d, d.Delimiter()
 	switch {
+	case h.selected != nil:
+		h.buf = append(h.buf[:0], hashedObject)
 	case isDelimited(d.Format):
 		var header []byte
 		h.order.setNames(columns)
@@ -78,6 +84,7 @@ func (h *recordHasher) reset(d table.Dialect, columns []string, partitions []tab
 // resetLike prepares for the records of the file of other.
 func (h *recordHasher) resetLike(other *recordHasher) {
 	h.dialect, h.delimiter, h.prefix, h.givesParams = other.dialect, other.delimiter, other.prefix, other.givesParams
+	h.selected = other.selected
 	if h.buf == nil { // small buffers of two hashers could share a cache line, which both write for each record
 		h.buf, h.fields, h.order.ends = make([]byte, 0, 1024), make([]table.Field, 0, 32), make([]int, 0, 128)
 	}
@@ -117,9 +124,11 @@ func (h *recordHasher) hashedText(record []byte) (_ []byte, hasOtherKeys bool, e
 		hasOtherKeys = h.order.adapt(h.fields)
 		for _, i := range h.order.order {
 			f := &h.fields[i]
-			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
+			if h.selected == nil || h.selected.has(f.Name) {
+				b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
+			}
 		}
-		if h.givesParams && slices.ContainsFunc(h.fields, isRespelledNumber) {
+		if h.givesParams && slices.ContainsFunc(h.selected.keepFields(h.fields), isRespelledNumber) {
 			b, h.hasWrittenNumbers = append(b, hashedAsWritten), true
 		}
 	}

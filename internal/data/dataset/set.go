@@ -5,6 +5,7 @@ package dataset
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,11 @@ type Set struct {
 	names *sharding.RecordNames
 	// columnOf has the position of each of data.Columns.
 	columnOf map[string]int
+	// selectedNames and selected are data.Columns if the map has Map.columns; else nil.
+	selectedNames []string
+	selected      selection
+	// hasPieces: see Reader.HasPieces.
+	hasPieces bool
 	// globRoot is empty unless the records have relativeColumns.
 	globRoot string
 	// grows: the map has Map.grow.
@@ -60,6 +66,13 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	}
 	if len(s.index.partitions) > len(data.GetColumns()) {
 		return nil, errIndex
+	}
+	if len(spec.GetSpace().GetMap().GetColumns()) > 0 {
+		s.selectedNames, s.selected = data.GetColumns(), newSelection(data.GetColumns())
+	}
+	var described struct{ Records string }
+	if err := json.Unmarshal([]byte(data.GetSchema()), &described); err == nil && !s.isFiles() && !s.grows {
+		s.hasPieces = described.Records == recordsAreParquet || described.Records == recordsAreSamples
 	}
 	if data.GetOpenColumns() && !s.isFiles() {
 		return s, nil
@@ -101,10 +114,35 @@ func ReadLayout(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*shar
 
 func (s *Set) isFiles() bool { return len(s.index.tables) == 0 }
 
+func (s *Set) hasFormat(f table.Format) bool { return !s.isFiles() && s.index.dialects[0].Format == f }
+
+// HasSamples reports whether the records are those of WebDataset.
+func (s *Set) HasSamples() bool { return s.hasFormat(table.WebDataset) }
+
+// openTable opens a file of a table, or its copy, and returns a function that closes it.
+func (s *Set) openTable(ctx context.Context, file int) (table.Source, func() error, error) {
+	f, t := s.index.files.at(file), s.index.tables[file]
+	src := table.Source{Name: s.at.label(f), Size: f.size}
+	if t.copy > 0 {
+		blob, closeBlob, err := openBlob(ctx, s.blobs, s.data.GetCopies()[t.copy-1])
+		if err != nil {
+			return src, nil, fmt.Errorf("open its copy: %w", err)
+		}
+		src.Data = io.NewSectionReader(blob, t.offset, f.size)
+		return src, closeBlob, nil
+	}
+	content, err := s.at.open(ctx, f)
+	if err != nil {
+		return src, nil, err
+	}
+	src.Data = content
+	return src, content.Close, nil
+}
+
 // MissingPartition returns a directory of a table's files that has the form key=value, as in Hive, although no
 // column has that name; "" if there is none.
 func (s *Set) MissingPartition() string {
-	if s.isFiles() || s.data.GetOpenColumns() {
+	if s.isFiles() || s.data.GetOpenColumns() || s.selected != nil {
 		return ""
 	}
 	for i := range s.index.files.n {
@@ -139,7 +177,7 @@ func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" || s.
 // NewReader returns a reader that works until ctx ends. It opens no file yet. In a compressed table it
 // can only read on or start again, so keep it for successive tasks.
 func (s *Set) NewReader(ctx context.Context) *Reader {
-	return &Reader{set: s, cursor: tableCursor{ctx: ctx, set: s}}
+	return &Reader{set: s, cursor: tableCursor{ctx: ctx, set: s, view: table.View{Columns: s.selectedNames}}}
 }
 
 // RecordsName is the name for a file that Reader.WriteRecords writes.

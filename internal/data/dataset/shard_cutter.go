@@ -40,6 +40,9 @@ func NewShardCutter(m *volleyv1.Map, todo uint64, b *sharding.LayoutBuilder) *Sh
 	case c.rows > 0 || c.bytes > 0:
 	case m.GetServe():
 		c.rows = 1 << (bits.Len64(min(max(todo/servedTasks, 1), maxServedRows)) - 1)
+		if batch := uint64(m.GetBatch()); batch > 0 {
+			c.rows = max(c.rows/batch, 1) * batch
+		}
 	default:
 		c.rows = 1
 	}

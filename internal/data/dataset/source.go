@@ -44,6 +44,10 @@ func (l location) path(f listedFile) string {
 // label names a file in messages.
 func (l location) label(f listedFile) string { return l.bucketURL + f.name }
 
+func (l location) object(f listedFile) remote.Object {
+	return remote.Object{URL: l.label(f), Key: f.name, ETag: f.etag, Size: f.size, Modified: time.Unix(0, f.modTime)}
+}
+
 // check returns an error if a local file is gone or has changed.
 func (l location) check(f listedFile) error {
 	info, err := os.Stat(l.path(f))
@@ -59,7 +63,7 @@ func (l location) check(f listedFile) error {
 // open opens a file or an object. Reading fails once it has changed, or ctx has ended.
 func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser, error) {
 	if l.bucketURL != "" {
-		return remote.OpenObject(ctx, remote.Object{URL: l.label(f), Key: f.name, ETag: f.etag, Size: f.size, Modified: time.Unix(0, f.modTime)})
+		return remote.OpenObject(ctx, l.object(f))
 	}
 	if err := l.check(f); err != nil { // first: a named pipe in its place would block Open
 		return nil, cmp.Or(sharding.NotOnThisNode(l.path(f)), err)

@@ -14,8 +14,9 @@ import (
 // tableCursor reads the records of a Set's tables by number, with one file open at a time. Successive
 // records are read sequentially; any other costs reading on from the mark before it.
 type tableCursor struct {
-	ctx context.Context // of the Reader
-	set *Set
+	ctx  context.Context // of the Reader
+	set  *Set
+	view table.View
 
 	// The open file. r is nil if there is none.
 	r         *table.Reader
@@ -76,6 +77,9 @@ func (c *tableCursor) seek(record uint64) error {
 	x := c.set.index
 	file := x.fileOf(record)
 	m, marked := x.markBefore(file, record)
+	if t := x.tables[file]; x.dialects[t.dialect].Format == table.Parquet {
+		m, marked = mark{record: record, position: record - t.first}, true
+	}
 	if c.r == nil || c.file.first != x.tables[file].first || c.next > record && !marked {
 		if err := c.open(file); err != nil {
 			return err
@@ -101,25 +105,17 @@ func (c *tableCursor) open(file int) error {
 	c.dialect, c.next = s.index.dialects[c.file.dialect], c.file.first
 	c.partitions = s.index.partitions.fieldsOf(f.name, c.dialect.Format)
 	c.members = appendMembers(c.members[:0], c.partitions)
-	src := table.Source{Name: c.label, Size: f.size}
-	if c.file.copy > 0 {
-		blob, closeBlob, err := openBlob(c.ctx, s.blobs, s.data.GetCopies()[c.file.copy-1])
-		if err != nil {
-			return fmt.Errorf("open its copy: %w", err)
-		}
-		src.Data, c.closeFile = io.NewSectionReader(blob, c.file.offset, f.size), closeBlob
-	} else {
-		content, err := s.at.open(c.ctx, f)
-		if err != nil {
-			return err
-		}
-		src.Data, c.closeFile = content, content.Close
+	src, closeFile, err := s.openTable(c.ctx, file)
+	if err != nil {
+		return err
 	}
+	c.closeFile = closeFile
 	r, err := table.Reopen(src, c.dialect)
 	if err != nil {
 		_ = c.closeFile() // opened for reading
 		return err
 	}
+	r.SetView(c.view)
 	c.r = r
 	return nil
 }

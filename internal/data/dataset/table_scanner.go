@@ -8,7 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/sharding"
@@ -26,6 +29,8 @@ type tableScanner struct {
 	options table.Options
 	// areWorkbooks: the files are. Once they are copied, options are those of the copies.
 	areWorkbooks bool
+	// copyBlobs are those of data.Copies, for goroutines that read while blobs are added.
+	copyBlobs []io.ReaderAt
 
 	identities identityQueue
 	marks      markList
@@ -49,11 +54,9 @@ type copiedFile struct {
 func (s *tableScanner) scanAll() error {
 	s.identities.pieces.blobs, s.dialects = s.blobs, map[string]int{}
 	s.identities.hasher.givesParams = !sharding.HasManyRecords(s.m.GetShard()) && !s.m.GetServe()
-	if s.o.Partitions {
-		var err error
-		if s.index.partitions, err = findPartitions(s.at, &s.found); err != nil {
-			return err
-		}
+	s.identities.hasher.selected = s.selected
+	if err := s.choosePartitions(); err != nil {
+		return err
 	}
 	copies, err := s.copyFiles()
 	if err != nil {
@@ -62,13 +65,13 @@ func (s *tableScanner) scanAll() error {
 	if err := s.guessDelimiter(copies); err != nil {
 		return err
 	}
-	for i := range s.found.n {
-		if err := s.withFile(i, copies, s.scanFile); err != nil {
-			return err
-		}
+	if err := s.scanTables(copies); err != nil {
+		return err
 	}
 	switch over := s.m.GetOver(); {
 	case s.data.GetRecords() > 0:
+	case s.options.Format == table.WebDataset:
+		return noRecordsError(over, "no records: no member is a file with a name such as 0001.jpg")
 	case s.areWorkbooks:
 		return noRecordsError(over, "no records: the sheet has no row below a header")
 	case s.found.n > 1:
@@ -86,6 +89,9 @@ func (s *tableScanner) scanAll() error {
 	if err := s.addPartitionColumns(); err != nil {
 		return err
 	}
+	if err := s.selectColumns(); err != nil {
+		return err
+	}
 	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
 		return overError(s.m.GetOver(), "%v", err)
 	}
@@ -94,6 +100,108 @@ func (s *tableScanner) scanAll() error {
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err
+}
+
+// choosePartitions finds the partitions that the job asks for, or else those below its folder.
+func (s *tableScanner) choosePartitions() (err error) {
+	if s.o.Partitions {
+		s.index.partitions, err = findPartitions(s.at, &s.found)
+		return err
+	}
+	if s.o.NoPartitions || !s.isFolder && !s.m.GetTyped() {
+		return nil
+	}
+	root := s.m.GetOver() + "/"
+	if wildcard := strings.IndexAny(root, "*?[{"); wildcard >= 0 && !s.isFolder {
+		root = root[:wildcard]
+	}
+	above := maps.Collect(partitionsOf(root))
+	if s.at.bucketURL == "" && !filepath.IsAbs(root) && filepath.IsAbs(s.found.at(0).name) {
+		maps.Insert(above, partitionsOf(s.at.dir+"/"))
+	}
+	isAbove := func(p partition) bool { _, ok := above[p.key]; return ok }
+	for key := range partitionsOf(s.found.at(0).name) {
+		if !isAbove(partition{key: key}) {
+			all, err := findPartitions(s.at, &s.found)
+			s.index.partitions = slices.DeleteFunc(all, isAbove)
+			return err
+		}
+	}
+	return nil
+}
+
+// partitionFields returns the selected fields that a file's directories give its records.
+func (s *tableScanner) partitionFields(f listedFile, format table.Format) []table.Field {
+	return slices.DeleteFunc(s.index.partitions.fieldsOf(f.name, format), func(p table.Field) bool { return !s.selected.has(p.Name) })
+}
+
+// scanTables adds the records of all files.
+func (s *tableScanner) scanTables(copies []copiedFile) error {
+	hashesValues := s.o.HashValues || s.m.GetTyped()
+	switch {
+	case s.options.Format == table.WebDataset:
+		s.schema.Records = recordsAreSamples
+	case hashesValues && (s.options.Format == table.Parquet || s.found.n == 1 && s.isFirstParquet(copies)):
+		s.schema.Records = recordsAreParquet
+	default:
+		for i := range s.found.n {
+			if err := s.withFile(i, copies, s.scanFile); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return (&hashScanner{tableScanner: s, copies: copies}).scanFiles()
+}
+
+func (s *tableScanner) isFirstParquet(copies []copiedFile) (isParquet bool) {
+	_ = s.withFile(0, copies, func(src table.Source, _ listedFile, _ copiedFile) error { // scanFile meets an error again
+		r, err := table.Open(src, s.options)
+		if err != nil {
+			return err
+		}
+		isParquet = r.Dialect().Format == table.Parquet
+		return r.Close()
+	})
+	return isParquet
+}
+
+// selectColumns leaves the data set those of Map.columns, and completes its schema.
+func (s *tableScanner) selectColumns() error {
+	if names := s.m.GetColumns(); len(names) > 0 {
+		if err := checkSelected(names, s.data.GetColumns()); err != nil && !s.data.GetOpenColumns() {
+			return err
+		}
+		s.data.Columns, s.data.OpenColumns = slices.Clone(names), false
+		if s.format == table.WebDataset && !s.selected.has(table.KeyColumn) {
+			s.data.Columns = slices.Insert(s.data.Columns, 0, table.KeyColumn)
+		}
+		s.index.partitions = slices.DeleteFunc(s.index.partitions, func(p partition) bool { return !s.selected.has(p.key) })
+	}
+	s.schema.Columns = s.data.GetColumns()
+	switch {
+	case !s.m.GetTyped():
+	case s.data.GetOpenColumns():
+		return overError(s.m.GetOver(), "the records have more than %d different keys; choose some with `columns`", table.MaxColumns)
+	case isDelimited(s.format):
+		s.schema.Records = recordsAreCells
+	case s.schema.Records == "":
+		s.schema.Records = recordsAreObjects
+	}
+	return nil
+}
+
+// addTypes widens the types of the schema so that they hold some fields.
+func (s *tableScanner) addTypes(fields []table.Field, format table.Format) {
+	for i, f := range fields {
+		switch types := &s.schema.Types; {
+		case !s.selected.has(f.Name), len(types.Fields) > table.MaxColumns:
+		case isDelimited(format):
+			types.field(i, f.Name).addCell(f.Value)
+		default:
+			types.field(i, f.Name).addField(f)
+		}
+	}
 }
 
 // addPartitionColumns adds the partitions to the columns. A record's own field counts, which in a table
@@ -147,7 +255,8 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 			return nil, fileError(s.at.label(f), err)
 		}
 		if (i+1)%perBlob == 0 || i+1 == len(copies) {
-			s.data.Copies = append(s.data.Copies, s.blobs.endBlob())
+			digest := s.blobs.endBlob()
+			s.data.Copies, s.copyBlobs = append(s.data.Copies, digest), append(s.copyBlobs, s.blobs.byDigest[string(digest)])
 		}
 	}
 	if s.areWorkbooks {
@@ -201,7 +310,7 @@ func (s *tableScanner) withFile(i int, copies []copiedFile, use func(table.Sourc
 	if copies != nil {
 		copied = copies[i]
 		f.size, src.Size = copied.size, copied.size
-		src.Data = io.NewSectionReader(s.blobs.byDigest[string(s.data.GetCopies()[copied.copy-1])], copied.offset, f.size)
+		src.Data = io.NewSectionReader(s.copyBlobs[copied.copy-1], copied.offset, f.size)
 		f.modTime, f.etag = 0, "" // the same content gives the same index
 	} else {
 		content, err := s.at.open(s.ctx, f)
@@ -228,7 +337,8 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 	}
 	defer func() { _ = r.Close() }() // opened for reading
 	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
-	s.identities.beginFile(src.Name, r, s.index.partitions.fieldsOf(f.name, r.Dialect().Format))
+	r.SetView(table.View{Columns: s.m.GetColumns()})
+	s.identities.beginFile(src.Name, r, s.partitionFields(f, r.Dialect().Format))
 	if err := s.scanRecords(r); err != nil {
 		return err
 	}
@@ -239,17 +349,23 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 	if t.records = s.data.GetRecords() - t.first; t.records == 0 {
 		return nil
 	}
-	switch format := r.Dialect().Format; {
+	return s.addTable(f, t, r.Dialect())
+}
+
+// addTable adds a file with records to the index.
+func (s *tableScanner) addTable(f listedFile, t tableFile, dialect table.Dialect) error {
+	s.addTypes(s.partitionFields(f, dialect.Format), dialect.Format)
+	switch format := dialect.Format; {
 	case s.first == "":
-		s.first, s.format = src.Name, format
+		s.first, s.format = s.at.label(f), format
 	case hasObjects(format) != hasObjects(s.format):
-		return &table.Error{Name: src.Name, Msg: fmt.Sprintf("its format is %s, and that of %s is %s", format, s.first, s.format)}
+		return &table.Error{Name: s.at.label(f), Msg: fmt.Sprintf("its format is %s, and that of %s is %s", format, s.first, s.format)}
 	}
-	encoded := string(r.Dialect().Append(nil))
+	encoded := string(dialect.Append(nil))
 	var known bool
 	if t.dialect, known = s.dialects[encoded]; !known {
 		t.dialect = len(s.index.dialects)
-		s.dialects[encoded], s.index.dialects = t.dialect, append(s.index.dialects, r.Dialect())
+		s.dialects[encoded], s.index.dialects = t.dialect, append(s.index.dialects, dialect)
 	}
 	s.index.files.add(f)
 	s.index.tables = append(s.index.tables, t)
@@ -289,7 +405,8 @@ func (s *tableScanner) addColumns(name string, r *table.Reader) error {
 
 func (s *tableScanner) scanRecords(r *table.Reader) error {
 	s.marks.restart()
-	canSeek := r.CanSeek()
+	canSeek, dialect := r.CanSeek(), r.Dialect()
+	var fields []table.Field
 	for {
 		position, marked := uint64(0), canSeek && s.marks.due()
 		if marked {
@@ -311,6 +428,10 @@ func (s *tableScanner) scanRecords(r *table.Reader) error {
 		}
 		if err := s.identities.add(record); err != nil {
 			return err
+		}
+		if s.m.GetTyped() {
+			fields, _ = dialect.Fields(fields[:0], record) // the queue names a bad record
+			s.addTypes(fields, dialect.Format)
 		}
 		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {
 			return s.ctx.Err()

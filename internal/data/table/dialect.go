@@ -200,7 +200,7 @@ func ParseDialect(b []byte) (Dialect, error) {
 		return Dialect{}, damaged
 	}
 	d := Dialect{Format: Format(b[1]), compression: compression(b[2]), syntax: rowSyntax{b[3], b[4]&2 != 0}, loneCR: b[4]&1 != 0}
-	ok := b[0] == dialectVersion && d.Format > Auto && d.Format <= Parquet && d.compression <= zstandard && b[3] != '"'
+	ok := b[0] == dialectVersion && d.Format > Auto && d.Format <= WebDataset && d.Format != Workbook && d.compression <= zstandard && b[3] != '"'
 	b = b[5:]
 	number := func(most int) int {
 		n, size := binary.Uvarint(b)

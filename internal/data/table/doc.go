@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package table reads the records of a file: lines, CSV, TSV, JSON lines, a JSON
-// list of objects, or Parquet, plain or compressed with gzip or zstd. [ReadSheet]
+// list of objects, Parquet, or the samples of a WebDataset shard, plain or
+// compressed with gzip or zstd. [ReadSheet]
 // turns a sheet of an Excel workbook into JSON lines, in memory.
 //
 // [Open] detects what the name and the options leave open, and keeps it in a

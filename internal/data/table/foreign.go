@@ -9,6 +9,8 @@ const (
 	hintExport = "export it as CSV, JSON lines or Parquet"
 )
 
+const hintSamples = hintUnpack + "; a map reads its samples with `format: webdataset`"
+
 const zipMagic = "PK\x03\x04"
 
 // LFSPointer is how the file begins that Git leaves in the place of a large one which it has not fetched.
@@ -28,8 +30,8 @@ var foreignFiles = []struct {
 	{0, "\xfd7zXZ\x00", "compressed with xz", hintUnpack},
 	{0, "\x04\x22\x4d\x18", "compressed with lz4", hintUnpack},
 	{0, "7z\xbc\xaf", "a 7z archive", hintUnpack},
-	{257, "ustar\x00", "a tar archive", hintUnpack},
-	{257, "ustar  \x00", "a tar archive", hintUnpack},
+	{257, "ustar\x00", "a tar archive", hintSamples},
+	{257, "ustar  \x00", "a tar archive", hintSamples},
 	{0, "\x1f\x8b", "compressed twice", hintUnpack},
 	{0, "\x28\xb5\x2f\xfd", "compressed twice", hintUnpack},
 	{0, "PAR1\x15", "a compressed Parquet file", "unpack it: Parquet has compression of its own"},

@@ -19,14 +19,15 @@ const (
 	JSONLines
 	JSON // a list of objects
 	Parquet
-	Workbook // of Excel; no dialect has it, see ReadSheet
+	Workbook   // of Excel; no dialect has it, see ReadSheet
+	WebDataset // samples in a tar file
 )
 
 func (f Format) String() string {
-	if f < Auto || f > Workbook {
+	if f < Auto || f > WebDataset {
 		return "unknown"
 	}
-	return [...]string{"auto", "lines", "CSV", "TSV", "JSON lines", "JSON", "Parquet", "Excel"}[f]
+	return [...]string{"auto", "lines", "CSV", "TSV", "JSON lines", "JSON", "Parquet", "Excel", "WebDataset"}[f]
 }
 
 func (f Format) isDelimited() bool { return f == CSV || f == TSV }

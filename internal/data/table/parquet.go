@@ -4,6 +4,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 )
@@ -20,6 +22,8 @@ const (
 	parquetMagic = "PAR1"
 	// maxFooter is in bytes. The footer is held in memory.
 	maxFooter = 256 << 20
+	// hashedRows is how many rows are hashed together. Long runs in one column let S3 be read ahead.
+	hashedRows = 64 << 10
 )
 
 // isParquet says whether a file that begins with head ends as Parquet does, too.
@@ -51,6 +55,10 @@ type parquetReader struct {
 	groups []parquet.RowGroup
 	ends   []int64 // for each group, the rows up to its end
 
+	// stored are all columns of the file, of which root has those of the view.
+	stored      []*parquetNode
+	arrowSchema string
+
 	index    *rangeIndex // the last column, which the file does not store; or nil
 	warnings []Warning
 
@@ -74,6 +82,11 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	for _, c := range p.root.children {
 		p.names = append(p.names, c.name)
 	}
+	for i, c := range p.root.columns {
+		c.number = i
+	}
+	p.stored = p.root.children
+	p.arrowSchema, _ = f.Lookup("ARROW:schema")
 	p.groups, p.layout = f.RowGroups(), f.Metadata().RowGroups
 	var rows int64
 	for _, g := range p.groups {
@@ -118,7 +131,7 @@ func (p *parquetReader) warned() []Warning {
 		return p.warnings
 	}
 	return append(slices.Clip(p.warnings), Warning{Error: Error{
-		Name: p.src.Name, Msg: fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.names[i])),
+		Name: p.src.Name, Msg: fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.root.children[i].name)),
 		Hint: "let the program convert both, as Decimal(str(x)) does, or store the column as DOUBLE or as text",
 	}})
 }
@@ -148,10 +161,7 @@ func (p *parquetReader) next() (record []byte, err error) {
 	if group < 0 || p.row < p.at || p.row >= p.ends[group] {
 		group, _ = slices.BinarySearch(p.ends, p.row+1)
 		p.at = p.ends[group] - p.groups[group].NumRows()
-		for i, chunk := range p.groups[group].ColumnChunks() {
-			p.root.columns[i].reset(chunk.Pages())
-			p.root.columns[i].nullPages = newNullPages(p.src, &p.layout[group].Columns[i].MetaData)
-		}
+		p.enterGroup(group)
 	}
 	if p.at < p.row {
 		for _, c := range p.root.columns {
@@ -163,13 +173,105 @@ func (p *parquetReader) next() (record []byte, err error) {
 	if p.record, err = p.root.appendValue(p.record[:0]); err != nil {
 		return nil, p.fault(p.row+1, err)
 	}
+	if len(p.root.children) == 0 {
+		p.record = append(p.record[:0], "{}"...)
+	}
 	if x := p.index; x != nil {
 		p.record[len(p.record)-1] = ','
+		if len(p.root.children) == 0 {
+			p.record = p.record[:1]
+		}
 		p.record = append(strconv.AppendInt(append(appendString(p.record, x.Name), ':'), x.Start+p.row*x.Step, 10), '}')
 	}
 	p.row++
 	p.group, p.at = group, p.row
 	return p.record, nil
+}
+
+// enterGroup moves the columns to the first row of a group.
+func (p *parquetReader) enterGroup(group int) {
+	chunks := p.groups[group].ColumnChunks()
+	for _, c := range p.root.columns {
+		c.reset(chunks[c.number].Pages())
+		c.nullPages = newNullPages(p.src, &p.layout[group].Columns[c.number].MetaData)
+	}
+}
+
+func (p *parquetReader) setView(v View) {
+	p.root.children, p.root.columns = nil, nil
+	for _, n := range p.stored {
+		if v.has(n.name) && (!v.NoBulk || !isBulk(n)) {
+			p.root.children, p.root.columns = append(p.root.children, n), append(p.root.columns, n.columns...)
+		}
+	}
+	if p.index != nil && !v.has(p.index.Name) {
+		p.index = nil
+	}
+}
+
+// hashRecords implements [Reader.HashRecords].
+func (p *parquetReader) hashRecords(yield func(HashedRecord) error) (columns []HashedColumn, err error) {
+	defer p.recoverTo(&err)
+	columns = make([]HashedColumn, len(p.names))
+	columns[len(columns)-1] = HashedColumn{Name: p.names[len(columns)-1], Type: "range"} // unless it is stored
+	ofArrow, columnOf := arrowSignatures(p.arrowSchema), map[*parquetNode]*HashedColumn{}
+	for i, n := range p.stored {
+		columns[i], columnOf[n] = HashedColumn{Name: n.name, Type: nodeSignature(n) + ofArrow[i]}, &columns[i]
+	}
+	var header []byte
+	var leaves []leafHasher
+	var owners []*parquetNode // of leaves
+	for _, n := range slices.SortedFunc(slices.Values(p.root.children), func(a, b *parquetNode) int { return cmp.Compare(a.name, b.name) }) {
+		header = appendString(append(header, n.key...), columnOf[n].Type)
+		if n.optional && n.shape != shapeLeaf { // which shifts the levels below it
+			header = append(header, '?')
+		}
+		for _, c := range n.columns {
+			leaves, owners = append(leaves, leafHasher{column: c}), append(owners, n)
+		}
+	}
+	if p.index != nil {
+		header = appendString(header, p.index.Name)
+	}
+	records, seed := make([]HashedRecord, min(p.rows(), hashedRows)), xxhash.Sum64(header)
+	for group, end := range p.ends {
+		p.enterGroup(group)
+		for i := range leaves {
+			leaves[i].left = 0
+		}
+		for p.row < end {
+			if err := p.hashRows(records[:min(end-p.row, hashedRows)], seed, leaves, yield); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for i, n := range owners {
+		columnOf[n].HasMedia = columnOf[n].HasMedia || leaves[i].hasMedia && isBulk(n)
+	}
+	return columns, nil
+}
+
+// hashRows hashes as many rows of the group as records holds, one column after the other.
+func (p *parquetReader) hashRows(records []HashedRecord, seed uint64, leaves []leafHasher, yield func(HashedRecord) error) error {
+	for i := range records {
+		row := p.row + int64(i)
+		records[i] = HashedRecord{Hash: seed, Mark: uint64(row)}
+		if x := p.index; x != nil {
+			records[i].Hash = mixHashes(seed, uint64(x.Start+row*x.Step))
+		}
+	}
+	for i := range leaves {
+		if err := leaves[i].addTo(records); err != nil {
+			return p.fault(0, err)
+		}
+	}
+	p.row += int64(len(records))
+	for _, r := range records {
+		if err := yield(r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *parquetReader) close() {

@@ -15,6 +15,8 @@ var errShortColumn = errors.New("a column ends before its row group")
 type parquetColumn struct {
 	// The highest levels of its values. With repetition, a row may have several.
 	repetition, definition int
+	// number is its position among all leaves of the file.
+	number int
 
 	pages parquet.Pages
 	// pagesRead counts the data pages since reset, for nullPages.

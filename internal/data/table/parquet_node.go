@@ -34,6 +34,8 @@ type parquetNode struct {
 	// The levels of a value that has this node.
 	definition, repetition int
 
+	element *format.SchemaElement
+
 	children []*parquetNode
 	columns  []*parquetColumn // of all leaves below
 	scalar   scalarWriter     // of a leaf
@@ -66,6 +68,7 @@ func (n *parquetNode) setName(name string) {
 // elements that follow.
 func (n *parquetNode) readChildren(elements []format.SchemaElement, depth int) ([]format.SchemaElement, error) {
 	e, rest := &elements[0], elements[1:]
+	n.element = e
 	if depth > maxParquetDepth {
 		return nil, fmt.Errorf("columns are nested more than %d deep", maxParquetDepth)
 	}

@@ -138,3 +138,32 @@ func (c emptyStaysEmpty) Encode(dst, src []byte) ([]byte, error) {
 	}
 	return c.Codec.Encode(dst, src)
 }
+
+// TestHashesAgreeWithRows: in files that pyarrow wrote, rows have the same hash if and only if they have the same JSON.
+func TestHashesAgreeWithRows(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"types.parquet", "pages.parquet", "pandas.parquet", "intervals.parquet"} {
+		open := func(columns ...string) *Reader {
+			r, err := Open(source(name, testdata(t, name)), Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.SetView(View{Columns: columns})
+			return r
+		}
+		for _, column := range open().Columns() {
+			rows, hashOf, rowOf := open(column), map[string]uint64{}, map[uint64]string{}
+			_, err := open(column).HashRecords(func(h HashedRecord) error {
+				row, err := rows.Next()
+				if hash, seen := hashOf[string(row)]; seen && hash != h.Hash || !seen && rowOf[h.Hash] != "" {
+					t.Errorf("%s: %s has the hash of %q", name, row, rowOf[h.Hash])
+				}
+				hashOf[string(row)], rowOf[h.Hash] = h.Hash, string(row)
+				return err
+			})
+			if err != nil || len(rowOf) == 0 {
+				t.Errorf("%s, %s: %d hashes, %v", name, column, len(rowOf), err)
+			}
+		}
+	}
+}

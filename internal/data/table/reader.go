@@ -3,6 +3,8 @@
 package table
 
 import (
+	"archive/tar"
+	"bytes"
 	"errors"
 	"io"
 )
@@ -83,6 +85,15 @@ func Open(src Source, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.Format == WebDataset {
+		if _, err := tar.NewReader(bytes.NewReader(head)).Next(); err != nil && detectCompression(head) == uncompressed {
+			if err := refuseForeign(src.Name, head[:min(len(head), 256)]); err != nil { // which ends before the magic of tar
+				return nil, err
+			}
+		}
+		d.compression = detectCompression(head)
+		return openSamples(src, d), nil
+	}
 	if isParquet(src, head) {
 		if !o.Head.IsZero() {
 			return nil, &Error{Name: src.Name, Msg: "a Parquet file has no lines, and names its columns", Hint: "remove `header` and `skip`"}
@@ -110,6 +121,9 @@ func Open(src Source, o Options) (*Reader, error) {
 func Reopen(src Source, d Dialect) (*Reader, error) {
 	if d.Format == Parquet {
 		return openParquetReader(src, &d)
+	}
+	if d.Format == WebDataset {
+		return openSamples(src, &d), nil
 	}
 	t := &textReader{d: &d, checked: true, in: input{src: src, compression: d.compression, encoding: d.encoding}}
 	if err := t.seek(uint64(d.start)); err != nil {
@@ -156,6 +170,28 @@ func (r *Reader) Next() ([]byte, error) {
 		r.err = err
 	}
 	return record, err
+}
+
+// SetView narrows the records of Parquet and WebDataset, before the first is read. Other formats ignore it.
+func (r *Reader) SetView(v View) {
+	switch records := r.records.(type) {
+	case *parquetReader:
+		records.setView(v)
+	case *sampleReader:
+		records.view = v
+	}
+}
+
+// HashRecords reads all records of Parquet or WebDataset in place of Next. It writes no JSON, and
+// so is many times faster, and knows no MaxRecord.
+func (r *Reader) HashRecords(yield func(HashedRecord) error) ([]HashedColumn, error) {
+	switch records := r.records.(type) {
+	case *parquetReader:
+		return records.hashRecords(yield)
+	case *sampleReader:
+		return records.hashRecords(yield)
+	}
+	return nil, errors.New("its format is " + r.dialect.Format.String())
 }
 
 // DeferChecks makes Next return JSON lines without scanning them, so that other

@@ -51,8 +51,16 @@ func newDeferredRecords(root *node, m *volleyv1.Map) *volleyv1.DeferredRecords {
 	return r
 }
 
-func buildOptions(r *volleyv1.DeferredRecords) dataset.BuildOptions {
-	return dataset.BuildOptions{Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(), Partitions: r.GetPartitions()}
+func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.BuildOptions {
+	o := dataset.BuildOptions{
+		Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(),
+		Partitions: r.GetPartitions(), NoPartitions: r != nil && r.Partitions != nil && !r.GetPartitions(),
+		HashValues: spec.GetResults().GetWrittenByTasks(), Temporary: spec.GetSpace().GetMap().GetCopy(),
+	}
+	if dir := defaultCacheDir(); dir != "" {
+		o.CacheDir = filepath.Join(filepath.Dir(dir), "records")
+	}
+	return o
 }
 
 // ReadRecords reads the records of a deferred map, in place of any that it has, and checks its placeholders
@@ -67,7 +75,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	if late := records.GetLate(); late != nil {
 		r.late = &lateNames{steps: late.GetSteps()}
 	}
-	dir, options, read := spec.GetSubmitDir(), buildOptions(records), proto.CloneOf(m)
+	dir, options, read := spec.GetSubmitDir(), buildOptions(spec, records), proto.CloneOf(m)
 	read.Format, options.Send = records.GetFormat(), sendsFiles(m)
 	if rowsFile != "" {
 		dir, read.Over, read.Format, options.Temporary = filepath.Dir(rowsFile), filepath.Base(rowsFile), volleyv1.MapFormat_MAP_FORMAT_JSONL, true
@@ -190,25 +198,21 @@ func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 	if m.GetData() == nil || spec.GetDeferred().GetRecords().GetStored() && len(m.GetData().GetCopies()) == 0 {
 		return ""
 	}
+	paths, err := dataset.FindFiles(ctx, spec.GetSubmitDir(), m, spec.GetDeferred().GetRecords().GetFormat())
 	if remote.IsURL(m.GetOver()) {
-		if _, err := remote.List(ctx, m.GetOver()); err != nil {
+		if err != nil {
 			return fmt.Sprintf("%s cannot be listed on the worker: %v", m.GetOver(), err)
 		}
 		return ""
 	}
-	found, err := sharding.SearchFiles(ctx, spec.GetSubmitDir(), m.GetOver())
-	if err != nil || len(found.Files) == 0 {
+	if err != nil || len(paths) == 0 {
 		return "the worker does not see " + m.GetOver()
 	}
-	first, err := os.Open(found.Files[0].Path)
+	first, err := os.Open(paths[0])
 	if err != nil {
 		return fmt.Sprintf("tasks cannot read %s: %s", m.GetOver(), errorReason(err))
 	}
 	defer first.Close()
-	var paths []string
-	for _, f := range found.Files {
-		paths = append(paths, f.Path)
-	}
 	since := spec.GetDeferred().GetRecords().GetReadAt() - maxClockSkewMS
 	if len(m.GetData().GetCopies()) > 0 && !sendsFiles(m) && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
 		return m.GetOver() + " has not been written since"
@@ -241,7 +245,7 @@ func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 
 // observeAgain returns the present state of a path that a map watches, without its records and outputs.
 func observeAgain(ctx context.Context, spec *volleyv1.JobSpec, abs string, isOwn func(path string) bool) provenance.State {
-	over, startDir := spec.GetSpace().GetMap().GetOver(), provenance.AbsolutePath(spec, ".")
+	over, startDir := dataset.RangesAsWildcards(spec.GetSpace().GetMap().GetOver()), provenance.AbsolutePath(spec, ".")
 	if !filepath.IsAbs(over) {
 		over = filepath.Join(spec.GetSubmitDir(), over)
 	}

@@ -62,6 +62,9 @@ func statFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapDa
 
 // visitPathsInRecords calls visit for each text in the first records that may be a path.
 func visitPathsInRecords(ctx context.Context, data *mapData, records uint64, visit func(record uint64, path string)) (err error) {
+	if data.set.HasSamples() {
+		return nil
+	}
 	r := data.set.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
 	var record []byte

@@ -230,7 +230,7 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		if !l.o.Register && mayDeferRecords(l.Spec, l.report.late) {
 			return l.deferMap(ctx, root, k.Map)
 		}
-		if over := root.get("map").get("over"); !over.isScalar() {
+		if over := root.get("map").get("over"); over.get("job") != nil {
 			l.report.errorf(over, "map.over", "submit the job file itself", "a definition cannot map over the rows of a job")
 			return nil
 		}
@@ -242,8 +242,8 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // loadMap reads the data set of a map, and checks the placeholders against its
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
-	options := buildOptions(newDeferredRecords(root, m))
-	options.Send = l.o.SendData
+	options := buildOptions(l.Spec, newDeferredRecords(root, m))
+	options.Send, options.Temporary = l.o.SendData, m.GetCopy() && (l.o.Remote || l.o.SendData)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -295,7 +295,7 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	l.Spec.Deferred.Records, l.size = records, 1
 	late := l.report.late
 	records.Stored, records.MayBeEmpty = late != nil, late != nil && late.isScheduled
-	if !root.get("map").get("over").isScalar() || len(late.placeholdersIn(m.GetOver())) > 0 {
+	if root.get("map").get("over").get("job") != nil || len(late.placeholdersIn(m.GetOver())) > 0 {
 		return nil
 	}
 	written, trial := proto.CloneOf(l.Spec), *l

@@ -28,6 +28,8 @@ func ToManifest(ctx context.Context, l *Loaded) error {
 		old.Format = volleyv1.MapFormat_MAP_FORMAT_CSV
 	}
 	switch {
+	case sharding.MapFeatureOfFormat9(spec) != "":
+		return errors.New("that version has no " + sharding.MapFeatureOfFormat9(spec))
 	case m.GetGrow() != nil:
 		return errors.New("that version has no grow")
 	case m.GetServe(), m.GetOnError() != 0, m.GetDelimiter() != "", m.GetEncoding() != "":

@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -14,10 +15,14 @@ import (
 
 var mapFields = []field[*volleyv1.Map]{
 	{
-		key: "over", typ: "path, glob or {job: NAME}", def: "required",
-		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`. `{job: NAME}`: the [rows of that job](pipelines.md), when it has succeeded.",
+		key: "over", typ: "path, glob, {list: FILE} or {job: NAME}", def: "required",
+		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst), a folder of Parquet, or a glob of files (`**` crosses directories, `{jpg,png}` is either, `{00..99}` each number). Relative to the job file, or `s3://bucket/…`. `{list: FILE}`: one of these in each line. `{job: NAME}`: the [rows of that job](pipelines.md), when it has succeeded.",
 		example: "over: data/*.jpg",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			if n.get("list") != nil {
+				readFields(d, n, path, overListFields, m)
+				return
+			}
 			if n.kind == kindMap {
 				readOverJob(d, n, path, m)
 				return
@@ -36,12 +41,13 @@ var mapFields = []field[*volleyv1.Map]{
 		},
 	},
 	{
-		key: "format", typ: "auto | lines | csv | tsv | jsonl | json | parquet | xlsx | files", def: "auto",
-		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet, xlsx: the columns. jsonl, json (a list of objects): the top-level keys. files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
+		key: "format", typ: "lines | csv | tsv | jsonl | json | parquet | xlsx | webdataset | files", def: "auto",
+		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet, xlsx: the columns. jsonl, json (a list of objects): the top-level keys. webdataset: `__key__`, `__url__` and the endings of a [sample](maps.md#samples-in-tar-files). files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
-			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "xlsx", "files"}, []volleyv1.MapFormat{
+			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "xlsx", "webdataset", "files"}, []volleyv1.MapFormat{
 				volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED, volleyv1.MapFormat_MAP_FORMAT_LINES, volleyv1.MapFormat_MAP_FORMAT_CSV, volleyv1.MapFormat_MAP_FORMAT_TSV,
-				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_XLSX, volleyv1.MapFormat_MAP_FORMAT_FILES,
+				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_XLSX,
+				volleyv1.MapFormat_MAP_FORMAT_WEBDATASET, volleyv1.MapFormat_MAP_FORMAT_FILES,
 			})
 		},
 	},
@@ -61,6 +67,28 @@ var mapFields = []field[*volleyv1.Map]{
 				d.errorf(n.entries[1].key, keyPath(path, n.entries[1].key.text), "keep one of them", "%s: %s and %s are mutually exclusive", path, n.entries[0].key.text, n.entries[1].key.text)
 			}
 		},
+	},
+	{
+		key: "batch", typ: "integer", def: "1", example: "batch: 256",
+		doc: "How many records a warm program takes at a time. Without `shard`, each task gets whole batches.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			v, _ := d.integer(n, path, 1, maxBatch)
+			m.Batch = uint32(v)
+		},
+	},
+	{
+		key: "columns", typ: "list of names", def: "all", example: "columns: [id, text]", read: readMapColumns,
+		doc: "The only columns of a table that tasks get. A change in another column runs nothing again.",
+	},
+	{
+		key: "typed", typ: "true | false", def: "false", example: "typed: true",
+		doc:  "Each column gets [one type](maps.md#typed-columns), and without `format` the endings of the files say what a record is. `volley.map_batches` sets it.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Typed = d.boolean(n, path) },
+	},
+	{
+		key: "copy", typ: "true | false", def: "false", example: "copy: true",
+		doc:  "A table is sent to other machines whatever its size. Otherwise they read a large one at its path.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Copy = d.boolean(n, path) },
 	},
 	{
 		key: "delimiter", typ: "character", def: "detected",
@@ -96,7 +124,7 @@ var mapFields = []field[*volleyv1.Map]{
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.text(n, path) },
 	},
 	{
-		key: "partitions", typ: "true | false", def: "false", example: "partitions: true",
+		key: "partitions", typ: "true | false", def: "true below a folder", example: "partitions: true",
 		doc:  "Directories such as `year=2024` give the rows of their files a field, after the others.",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.boolean(n, path) },
 	},
@@ -132,6 +160,31 @@ var mapFields = []field[*volleyv1.Map]{
 			}
 		},
 	},
+}
+
+// maxBatch bounds map.batch.
+const maxBatch = 1 << 24
+
+var overListFields = []field[*volleyv1.Map]{{
+	key: "list",
+	read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+		m.OverList, _ = d.text(n, path)
+		m.Over = m.OverList
+	},
+}}
+
+func readMapColumns(d *decoder, n *node, path string, m *volleyv1.Map) {
+	items := listItems(n)
+	if len(items) == 0 || len(items) > table.MaxColumns {
+		d.errorf(n, path, "such as [id, text]", "%s must be a list of 1 to %d names", path, table.MaxColumns)
+		return
+	}
+	for _, item := range items {
+		name, _ := d.text(item, path)
+		if !slices.Contains(m.Columns, name) {
+			m.Columns = append(m.Columns, name)
+		}
+	}
 }
 
 var growFields = []field[*volleyv1.Grow]{
@@ -180,5 +233,8 @@ func readMap(d *decoder, n *node, path string, s jobSpec) {
 	s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}
 	if readFields(d, n, path, mapFields, m) {
 		requireKeys(d, n, path, mapFields, "over")
+	}
+	if m.GetBatch() > 0 && !m.GetServe() {
+		d.errorf(n.get("batch"), keyPath(path, "batch"), "add `serve: true`, or write `shard: {rows: N}`", "map.batch is for warm programs")
 	}
 }

@@ -27,11 +27,14 @@ const (
 // warnOfNamedFiles warns of the columns of a map's table that name files which are not inputs. A record is
 // known by its cells, so it would count as done after its file has changed. It looks at the first records.
 func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *volleyv1.Map, root *node) {
-	if data == nil || m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
+	if data == nil || m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || data.set.HasSamples() {
 		return
 	}
 	r := data.set.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
+	if r.HasPieces() {               // its pages of images may be large, and far away
+		r.SkipBulk()
+	}
 	warned := map[string]bool{}
 	for i, cells, bytes := uint64(0), 0, 0; i < data.set.Records() && cells < maxCellsChecked && bytes < maxBytesChecked; i++ {
 		var fields map[string]any

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -110,7 +111,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 	}
 	for _, table := range []*node{t.job.doc.root.get("map").get("over"), t.job.doc.root.get("sweep").get("file")} {
 		if table != nil && table.isScalar() { // their records count one by one
-			text := t.report.late.replaceAll(table.text, "*")
+			text := t.report.late.replaceAll(dataset.RangesAsWildcards(table.text), "*")
 			globs = append(globs, t.nameOf(filepath.Clean(text)), t.nameOf(filepath.Join(t.jobDir(), text)))
 		}
 	}

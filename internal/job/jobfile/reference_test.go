@@ -115,7 +115,7 @@ func TestReferenceExamples(t *testing.T) {
 				}[r.key]
 				src = fmt.Sprintf("%ssweep: {sampler: lhs, points: 2, params: {opt: [sgd, adam], x: {%s%s}}}\n", prog, r.example, more)
 			case "map":
-				more := ", over: a.txt"
+				more := ", over: a.txt" + map[string]string{"batch": ", serve: true"}[r.key]
 				if r.key == "over" {
 					more = ""
 				}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -50,7 +51,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	w.addUserLists()
 	for _, table := range []*node{root.get("map").get("over"), root.get("sweep").get("file")} {
 		if table != nil && table.isScalar() {
-			w.tables = append(w.tables, w.absolutePath(programs.report.late.replaceAll(table.text, "*")))
+			w.tables = append(w.tables, w.absolutePath(programs.report.late.replaceAll(dataset.RangesAsWildcards(table.text), "*")))
 		}
 	}
 	items := w.items

@@ -28,6 +28,11 @@ func Download(ctx context.Context, o Object, w io.Writer) error {
 	return copyRange(ctx, clientOf(ctx), o, 0, o.Size, w)
 }
 
+// CopyRange writes the bytes of o from offset up to end, with one request.
+func CopyRange(ctx context.Context, o Object, offset, end int64, w io.Writer) error {
+	return copyRange(ctx, clientOf(ctx), o, offset, end, w)
+}
+
 // copyRange writes the bytes of o from offset up to end.
 func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io.Writer) error {
 	buf := copyBuffers.Get().(*[128 << 10]byte)

@@ -62,9 +62,12 @@ func List(ctx context.Context, pattern string) ([]Object, error) {
 	return slices.CompactFunc(objects, func(a, b Object) bool { return a.Key == b.Key }), nil
 }
 
+// ErrFolder is wrapped by List if a URL names a prefix of keys.
+var ErrFolder = errors.New("this is a folder")
+
 func folderError(url string) error {
 	url = strings.TrimSuffix(url, "/")
-	return fmt.Errorf("this is a folder; write %q for its objects or %q to include subfolders", url+"/*", url+"/**")
+	return fmt.Errorf("%w; write %q for its objects or %q to include subfolders", ErrFolder, url+"/*", url+"/**")
 }
 
 // findKey finds one object without listing, which a public bucket may not allow.

@@ -1,2 +1,2 @@
 command: [prog]
-map: {over: "s3://bucket/prefix/"}
+map: {over: "s3://bucket/prefix/*/"}
