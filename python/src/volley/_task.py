@@ -70,6 +70,12 @@ class Channel:
             raise ConnectionError("the worker has closed the connection")
         return json.loads(line)
 
+    def receive_bytes(self, size: int) -> bytes:
+        data = self._replies.read(size)
+        if len(data) < size:
+            raise ConnectionError("the worker has closed the connection")
+        return data
+
 
 _channels = threading.local()
 
