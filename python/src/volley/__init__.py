@@ -13,6 +13,7 @@ _MODULES = {
     "_job": "Job job run submit",
     "_limit": "Permit limit",
     "_map": "ItemError map",
+    "_map_batches": "map_batches",
     "_optimize": "optimize",
     "_pickling": "RemoteError RemoteTraceback",
     "_progress": "Progress",
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from ._limit import limit as limit
     from ._map import ItemError as ItemError
     from ._map import map as map
+    from ._map_batches import map_batches as map_batches
     from ._optimize import optimize as optimize
     from ._pickling import RemoteError as RemoteError
     from ._pickling import RemoteTraceback as RemoteTraceback

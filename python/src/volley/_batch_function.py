@@ -1,0 +1,55 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What `map_batches` sends to its tasks. The script can import this without pyarrow."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any, NamedTuple
+
+from ._exit import UnusableResult, exit_process
+from ._libraries import require_libraries
+from ._pickling import Classes, format_trace
+from ._worker import _exit_unless_loaded, is_callable_class
+
+
+class BatchOptions(NamedTuple):
+    """The arguments of `map_batches` that are no code."""
+
+    batch: int = 256
+    format: str = "numpy"
+    columns: list[str] | None = None
+    keep: list[str] | None = None
+    explode: bool | list[str] = False
+    threads: int | None = None
+    in_flight: int | None = None
+    limits: tuple[Any, ...] = ()
+
+
+def unwrap_partial(function: Any) -> Any:
+    return unwrap_partial(function.func) if isinstance(function, functools.partial) else function
+
+
+class BatchLoader:
+    """Returns the function and `prepare`. Of a class, or a partial of a class, it makes an instance."""
+
+    def __init__(self, name: str, *functions: Any) -> None:
+        self.__name__, self._functions = name, functions
+
+    def __call__(self) -> list[Any]:
+        return [function() if is_callable_class(unwrap_partial(function)) else function for function in self._functions]
+
+
+def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions) -> None:
+    """Run the batches of a map."""
+    with _exit_unless_loaded():
+        require_libraries("map_batches")
+        from ._batch_pipeline import BatchPipeline, load_lazy_imports
+
+        load_lazy_imports(options.format)
+        function, prepare = load()
+    try:
+        BatchPipeline(function, prepare, options, classes).run()
+    except UnusableResult as error:
+        error.end_task()
+    except BaseException as error:  # the interpreter would wait for threads that wait for the worker
+        exit_process(format_trace(error))

@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A process of `map_batches`. The main thread runs the model, while others read, prepare and write."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pyarrow as pa
+
+from ._batch_function import BatchOptions
+from ._batch_reader import BatchReader
+from ._batch_rows import Records, to_batch, to_rows
+from ._errors import VolleyError
+from ._exit import UnusableResult
+from ._part_writer import PartWriter
+from ._pickling import Classes, Failure
+from ._prefetcher import Prefetcher, Prepared
+from ._stage_clock import StageClock
+from ._task import Channel, to_json
+from ._worker import _await_result, _log_failure, is_async
+
+# By default an async function has at least so many batches and records in flight.
+_BATCHES_IN_FLIGHT, _RECORDS_IN_FLIGHT = 4, 16
+
+
+def load_lazy_imports(format: str) -> None:
+    """pyarrow imports pandas at its first conversion. A loaded model should not wait for that."""
+    pa.array([0])
+    if format == "pandas":
+        importlib.import_module("pandas")
+
+
+class BatchPipeline:
+    """A batch on which `prepare` or the function raises is halved, until the record that causes it is alone."""
+
+    def __init__(self, function: Any, prepare: Any, options: BatchOptions, classes: Classes) -> None:
+        self._function, self._prepare, self._options, self._classes = function, prepare, options, classes
+        self._channel, self._reader, self._clock = Channel(), BatchReader(), StageClock("reading")
+        self._writer = PartWriter(self._clock.take_times)
+        self._prefetcher = Prefetcher(self._fetch_records, self._prepare_records, 0 if prepare is None else options.threads, self._clock)
+
+    def run(self) -> None:
+        if is_async(self._function):
+            _await_result(self._run_concurrently())
+        else:
+            for pieces in iter(self._prefetcher.take_batch, None):
+                self._compute_pieces(pieces)
+        self._writer.flush()
+
+    def _fetch_records(self) -> tuple[Records, float] | None:
+        while True:
+            self._channel.send(to_json({"next": self._options.batch, "references": True}))
+            reply = self._channel.receive()
+            if "error" in reply:
+                raise VolleyError(reply["error"])
+            if "first" not in reply:
+                return None
+            started_at = time.monotonic()
+            table, errors = self._reader.read(reply)
+            ids = range(reply["first"], reply["first"] + (reply.get("count") or len(reply["records"])))
+            self._writer.fail({ids[position]: str(error) for position, error in errors.items()})
+            readable = [number for position, number in enumerate(ids) if position not in errors] if errors else ids
+            if readable:
+                self._check_columns(table.column_names)
+                return Records(readable, table), time.monotonic() - started_at
+
+    def _check_columns(self, present: list[str]) -> None:
+        for name in [*(self._options.columns or ()), *(self._options.keep or ())]:
+            if name not in present:
+                raise UnusableResult(f"the source has no column {name!r}, only {present}")
+
+    def _prepare_records(self, records: Records) -> list[Prepared]:
+        columns = self._options.columns
+        try:
+            batch = to_batch(records.table if columns is None else records.table.select(columns), self._options.format)
+            return [Prepared(records, batch if self._prepare is None else _await_result(self._prepare(batch)))]
+        except Exception as error:
+            self._note_failure(records, error)
+        return [piece for half in records.halve() for piece in self._prepare_records(half)] if len(records.ids) > 1 else []
+
+    def _compute_pieces(self, pieces: list[Prepared]) -> None:
+        while pieces:
+            records, argument = pieces.pop(0)
+            try:
+                with self._clock.measure("model"), contextlib.ExitStack() as permits:
+                    for limit in self._options.limits:
+                        permits.enter_context(limit)
+                    result = _await_result(self._function(argument))
+                self._write_result(records, result)
+                del result  # it may be on the GPU
+                continue
+            except Exception as error:
+                self._note_failure(records, error)
+            if len(records.ids) > 1:  # only now has the traceback let go of the memory that may have run out
+                pieces[:0] = self._prefetcher.prepare_halves(records)
+
+    async def _await_pieces(self, pieces: list[Prepared]) -> None:
+        import asyncio
+
+        while pieces:
+            records, argument = pieces.pop(0)
+            try:
+                with self._clock.measure("model"):
+                    async with contextlib.AsyncExitStack() as permits:
+                        for limit in self._options.limits:
+                            await permits.enter_async_context(limit)
+                        result = await self._function(argument)
+                self._write_result(records, result)
+                continue
+            except Exception as error:
+                self._note_failure(records, error)
+            if len(records.ids) > 1:
+                pieces[:0] = await asyncio.to_thread(self._prefetcher.prepare_halves, records)
+
+    async def _run_concurrently(self) -> None:
+        import asyncio
+
+        taker = ThreadPoolExecutor(1, "volley")  # the loop's own pool is the function's
+
+        async def serve() -> None:
+            while (pieces := await asyncio.wrap_future(taker.submit(self._prefetcher.take_batch))) is not None:
+                await self._await_pieces(pieces)
+
+        calls = self._options.in_flight or max(_BATCHES_IN_FLIGHT, _RECORDS_IN_FLIGHT // self._options.batch)
+        await asyncio.gather(*(serve() for _ in range(calls)))
+
+    def _write_result(self, records: Records, result: Any) -> None:
+        errors = {}
+        if isinstance(result, list | tuple) and len(result) == len(records.ids):
+            errors = {number: row for number, row in zip(records.ids, result, strict=True) if isinstance(row, Exception)}
+            good = [position for position, row in enumerate(result) if not isinstance(row, Exception)]
+            records, result = records.take(good), [result[position] for position in good]
+        options = self._options
+        keep = self._reader.default_keep(records.table.schema) if options.keep is None else options.keep
+        with self._clock.measure("model"):  # the copy of a tensor waits for the GPU
+            rows = to_rows(records, result, keep, options.format, options.explode) if records.ids else None
+        self._writer.fail({number: _log_failure(error, self._classes) for number, error in errors.items()})
+        if rows:
+            with self._clock.measure("writing"):
+                self._writer.add(rows)
+
+    def _note_failure(self, records: Records, error: Exception) -> None:
+        if isinstance(error, UnusableResult):
+            raise error
+        if len(records.ids) == 1:
+            self._writer.fail({records.ids[0]: _log_failure(error, self._classes)})
+        else:
+            print(f"a batch of {len(records.ids)} records is halved after {Failure.capture(error).summary}", file=sys.stderr)

@@ -1,0 +1,14 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The optional libraries with which tasks write parts."""
+
+import importlib.util
+
+from ._errors import VolleyError
+
+LIBRARIES = ("numpy", "pyarrow")
+
+
+def require_libraries(purpose: str) -> None:
+    missing = [name for name in LIBRARIES if not importlib.util.find_spec(name)]
+    if missing:
+        raise VolleyError(f"{purpose} needs the extra volley-batch[batches]: pip install {' '.join(missing)}")

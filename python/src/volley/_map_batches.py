@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Maps of a function over batches, whose tasks write the table."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import json
+import os
+import re
+import time
+import warnings
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Literal
+
+from ._batch_function import BatchLoader, BatchOptions, serve_batches, unwrap_partial
+from ._batch_source import to_map_keys
+from ._connection import StrPath, call
+from ._errors import JobFailed
+from ._job import Job
+from ._libraries import LIBRARIES, require_libraries
+from ._map import _to_limits
+from ._pickling import Classes, Failure
+from ._progress import Display
+from ._sending import Shipment, name_function, scratch_folder
+from ._worker import is_callable_class
+
+# How much of the failed records an error shows.
+_NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
+# A function counts as broken if no record is done this long after so many have failed. The first parts close much sooner.
+_BROKEN_SECONDS, _BROKEN_RECORDS = 15, 1000
+
+
+def map_batches(
+    fn: Callable[..., Any],
+    source: Any,
+    *,
+    to: StrPath,
+    batch: int = 256,
+    prepare: Callable[..., Any] | None = None,
+    format: Literal["numpy", "arrow", "pandas"] = "numpy",
+    columns: Sequence[str] | None = None,
+    keep: Sequence[str] | None = None,
+    init: tuple[Any, ...] | Mapping[str, Any] | None = None,
+    explode: bool | Sequence[str] = False,
+    threads: int | None = None,
+    in_flight: int | None = None,
+    errors: Literal["raise", "skip"] = "raise",
+    timeout: float | str | None = None,
+    **needs: Any,
+) -> Job:
+    """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
+
+    `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
+    A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
+    it, in up to `threads` threads. An async function has `in_flight` batches at once. `explode` names returned columns
+    that have a list for each record, whose entries become rows. If records have failed, JobFailed is raised once the others
+    are done; errors="skip" only warns. `timeout` is for one batch. `needs` are those of `sweep`.
+    """
+    limits = tuple(_to_limits(needs.pop("limits", None) or []))
+    exploded = explode if isinstance(explode, bool) else _to_names("explode", explode) or False
+    options = BatchOptions(batch, format, _to_names("columns", columns), _to_names("keep", keep), exploded, threads, in_flight, limits)
+    _check_options(options, errors)
+    if "results" in needs:
+        raise TypeError("results= is not an option here: to= names the table")
+    if not needs.get("image") and not needs.get("python"):
+        require_libraries("map_batches")
+    table = _locate_table(to)
+    shipment = Shipment(_to_loader(fn, prepare, init))
+    shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
+    with scratch_folder() as folder:
+        read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
+        space = to_map_keys(source, read, folder) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
+        needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), options)}
+        own = {"map": space, "results": {"to": table, "writer": "tasks"}}
+        job = shipment.start("run-batches", own, needs, functools.partial(serve_batches, options=options), on_event=lambda _: None)
+        try:
+            _follow_job(job, ends_if_broken=errors == "raise")
+            job._raise_own_failure()
+        finally:
+            job.interrupt()
+        _report_failures(job, shipment.survey.classes)  # the source may be in the folder
+    return job
+
+
+def _to_names(option: str, given: Any) -> list[str] | None:
+    if given is None:
+        return None
+    names = [given] if isinstance(given, str) or not hasattr(given, "__iter__") else list(given)
+    if not all(isinstance(name, str) for name in names):
+        raise TypeError(f"{option} is {given!r}: want a list with names of columns")
+    return sorted(names) if isinstance(given, set | frozenset) else list(dict.fromkeys(names))
+
+
+def _check_options(options: BatchOptions, errors: str) -> None:
+    if errors not in ("raise", "skip"):
+        raise ValueError(f'errors is {errors!r}: want "raise" or "skip"')
+    if options.format not in ("numpy", "arrow", "pandas"):
+        raise ValueError(f'format is {options.format!r}: want "numpy", "arrow" or "pandas"')
+    if options.columns == []:
+        raise ValueError("columns is empty: name at least one, or leave it out to read all")
+    for name in ("batch", "threads", "in_flight"):
+        value = getattr(options, name)
+        if (value is not None or name == "batch") and (type(value) is not int or value < 1):
+            raise ValueError(f"{name} is {value!r}: want a whole number from 1")
+
+
+def _to_loader(function: Any, prepare: Any, init: object) -> BatchLoader:
+    """Return one callable with all the user's code, so that all of it is sent and counts for reuse."""
+    for name, given in {"fn": function, "prepare": function if prepare is None else prepare}.items():
+        if not callable(given):
+            raise TypeError(f"{name} is a {type(given).__name__}: want a function or a class")
+    name, is_class = name_function(function), isinstance(unwrap_partial(function), type)
+    if is_class and not is_callable_class(unwrap_partial(function)):
+        raise TypeError(f"the class {name} needs a method __call__(self, batch)")
+    if init is not None:
+        if not is_class:
+            raise TypeError(f"init= is for a class, and {name} is none: use functools.partial for more arguments")
+        if not isinstance(init, tuple | list | Mapping):
+            raise TypeError(f"init is a {type(init).__name__}: want a tuple of arguments, or a dict of keyword arguments")
+        function = functools.partial(function, **init) if isinstance(init, Mapping) else functools.partial(function, *init)
+    return BatchLoader(name, function, prepare)
+
+
+def _locate_table(to: StrPath) -> str:
+    """Return one spelling for each table. In the project it is relative, so that the project can move."""
+    path = os.fspath(to)
+    if not path:
+        raise ValueError("to is empty: want a folder, or a prefix such as s3://bucket/labels")
+    if "://" in path:
+        return path.rstrip("/")
+    relative = os.path.relpath(os.path.expanduser(path))
+    return os.path.abspath(relative) if relative.startswith("..") else relative
+
+
+def _name_job(table: str) -> str:
+    """Results are reused among jobs of one name, and a table belongs to one name. So each table has its own."""
+    words = re.sub(r"[^A-Za-z0-9_]+", "-", table)[-40:].strip("-")
+    return f"batches-{words}" if words == table else f"batches-{words}-{hashlib.sha256(os.fsencode(table)).hexdigest()[:6]}"
+
+
+def _to_reuse(given: Any, options: BatchOptions) -> Any:
+    """Add the options that change the rows. With the function, the name of a column could be taken for a path to watch."""
+    if given is False:
+        return False
+    reuse = dict(given) if isinstance(given, Mapping) else {}
+    return reuse | {"version": repr([reuse.get("version"), options.format, options.columns, options.keep, options.explode])}
+
+
+def _follow_job(job: Job, ends_if_broken: bool) -> None:
+    """Show the progress until the job has ended, or its function has turned out to be broken."""
+    hopeful_at = time.monotonic()
+    with contextlib.closing(Display()) as display:
+        for now in job.watch():
+            display.update(now)
+            if now.done or now.failed < _BROKEN_RECORDS:
+                hopeful_at = time.monotonic()
+            elif ends_if_broken and time.monotonic() > hopeful_at + _BROKEN_SECONDS:
+                return
+
+
+def _report_failures(job: Job, classes: Classes) -> None:
+    """Raise if the job has failed, and warn of records that were skipped."""
+    progress = job.progress
+    listed = call("results", job.id, "--failed", f"--limit={_NAMED_RECORDS}", "--output=jsonl", cwd=job._cwd) if progress.failed else b""
+    records = [record for record in map(json.loads, listed.splitlines()) if record.get("error")]
+    if not records:
+        job.wait(check=True)
+        return
+    lines = [f"{progress.failed:,} of {progress.total:,} records of job {job.id} ({job.name}) have failed, and {progress.done:,} are done"]
+    lines += [f"  {_name_record(record)}: {Failure.parse(record['error']).summary}" for record in records]
+    lines.append(f"`volley results {job.id} --failed` lists them, and the next run tries them again")
+    if progress.state == "SUCCEEDED":
+        warnings.warn("\n".join(lines), stacklevel=3)
+        return
+    error = JobFailed("\n".join(lines))
+    error.job = job
+    raise error from Failure.parse(records[0]["error"]).to_exception(f"{_name_record(records[0])} of job {job.id}", classes)
+
+
+def _name_record(record: dict[str, Any]) -> str:
+    names = [name for name in ("__key__", "file", "id") if name in record] or [n for n in record if n not in ("index", "state", "error")]
+    fields = [f"{name}={record[name]!r}" for name in names if isinstance(record[name], str | int)]
+    shown = ", ".join([field for field in fields if len(field) <= _MAX_FIELD_LENGTH][:_NAMED_FIELDS])
+    return f"record {record['index']} ({shown})" if shown else f"record {record['index']}"

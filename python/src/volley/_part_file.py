@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One Parquet part while it is written."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from ._batch_rows import Rows
+from ._columns import is_list
+
+_PART_BYTES, _ROW_GROUP_BYTES = 128 << 20, 8 << 20
+# Bounds the line that tells the worker of a part.
+_PART_RECORDS = 250_000
+# A batch takes about so much memory for each column, however few rows it has.
+_COLUMN_OVERHEAD_BYTES = 512
+
+
+def measure_memory(table: pa.Table) -> int:
+    return int(table.get_total_buffer_size() + table.num_columns * _COLUMN_OVERHEAD_BYTES)
+
+
+def append_runs(runs: list[int], ids: Sequence[int]) -> None:
+    """Add ids to flat pairs of a first id and a count."""
+    for first, count in [(ids.start, len(ids))] if isinstance(ids, range) else [(number, 1) for number in ids]:
+        if runs and runs[-2] + runs[-1] == first:
+            runs[-1] += count
+        else:
+            runs += first, count
+
+
+class PartFile:
+    """Rows of one schema. Only the last row group is in memory."""
+
+    def __init__(self, folder: str) -> None:
+        self._path = os.path.join(folder, os.urandom(8).hex())
+        self._schema: Any = None
+        self._writer: Any = None
+        self._runs: list[int] = []
+        self._counts: list[int] = []
+        self._group: list[pa.Table] = []
+        self._group_bytes = self._file_bytes = 0
+
+    def accepts(self, rows: Rows) -> bool:
+        has_room = self._file_bytes < _PART_BYTES and len(self._counts) + len(rows.ids) <= _PART_RECORDS
+        return has_room and (self._schema is None or not rows.table.num_rows or rows.table.schema == self._schema)
+
+    def append(self, rows: Rows) -> None:
+        append_runs(self._runs, rows.ids)
+        self._counts += rows.counts or [1] * len(rows.ids)
+        if rows.table.num_rows:
+            self._schema = rows.table.schema
+            self._group.append(rows.table)
+            self._group_bytes += measure_memory(rows.table)
+        if self._group_bytes >= _ROW_GROUP_BYTES:
+            self._write_group()
+
+    def close(self) -> dict[str, Any]:
+        """Return the member "part" of a line to the worker."""
+        part: dict[str, Any] = {"records": self._runs}
+        if self._counts.count(1) < len(self._counts):
+            part["rows"] = self._counts
+        if self._group:
+            self._write_group()
+        if self._writer:
+            self._writer.close()
+            part["path"] = self._path
+        return part
+
+    def _write_group(self) -> None:
+        if not self._writer:
+            self._writer = pq.ParquetWriter(self._path, self._schema, **_choose_encodings(self._schema))
+        self._writer.write_table(pa.concat_tables(self._group))
+        self._group, self._group_bytes, self._file_bytes = [], 0, os.path.getsize(self._path)
+
+
+def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:
+    """Floats rarely repeat, but their exponents do. Nobody filters by the least value in a list."""
+    leaves = dict(leaf for field in schema for leaf in _list_leaves(field.name, field.type))
+    return {
+        "compression": "zstd",
+        "write_batch_size": 1 << 16,
+        "use_byte_stream_split": [path for path, kind in leaves.items() if kind in (pa.float32(), pa.float64())],
+        "use_dictionary": [path for path, kind in leaves.items() if not pa.types.is_floating(kind) and kind != pa.binary()],
+        "write_statistics": [path for path, kind in leaves.items() if ".list.element" not in path and kind != pa.binary()],
+    }
+
+
+def _list_leaves(path: str, kind: pa.DataType) -> Iterator[tuple[str, pa.DataType]]:
+    """Yield the paths and types of the columns that Parquet makes of a field."""
+    if is_list(kind):
+        yield from _list_leaves(f"{path}.list.element", kind.value_type)
+    elif pa.types.is_struct(kind):
+        for member in kind:
+            yield from _list_leaves(f"{path}.{member.name}", member.type)
+    else:
+        yield path, kind

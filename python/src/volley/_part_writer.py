@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes the rows of a process into parts, beside its model, and hands the parts to the worker."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import threading
+import time
+import traceback
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import pyarrow as pa
+
+from ._batch_rows import Rows
+from ._columns import widen_fields
+from ._exit import UnusableResult, exit_process
+from ._part_file import PartFile, append_runs, measure_memory
+from ._task import Channel, to_json
+
+_QUEUE_BYTES = 16 << 20
+# A part stays open for this share of the process's age, within the bounds. A kill loses at most that much work.
+_OPEN_SHARE, _MIN_OPEN_SECONDS, _MAX_OPEN_SECONDS = 0.25, 1.5, 60
+
+
+class PartWriter:
+    """Answers records on a connection of its own. Any thread may call it. If it cannot write, it ends the process."""
+
+    def __init__(self, take_times: Callable[[], dict[str, float]]) -> None:
+        self._folder, self._take_times = os.environ["VOLLEY_PARTS_DIR"], take_times
+        self._channel, self._started_at = Channel(), time.monotonic()
+        self._changed = threading.Condition()
+        self._schema: Any = None
+        """Holds all rows so far. It only widens, so batches whose types alternate do not each get a part."""
+        self._queue: collections.deque[Rows | None] = collections.deque()
+        """None closes the part. An entry leaves the queue when it is written."""
+        self._queued_bytes = 0
+        threading.Thread(target=self._write_or_exit, name="volley", daemon=True).start()
+        threading.Thread(target=self._receive_flushes, name="volley", daemon=True).start()
+
+    def add(self, rows: Rows) -> None:
+        """Queue rows, and wait only if writing is behind."""
+        computed: list[int] = []
+        append_runs(computed, rows.ids)
+        with self._changed:
+            self._changed.wait_for(lambda: self._queued_bytes < _QUEUE_BYTES or len(self._queue) < 2)
+            if rows.table.num_rows:
+                rows = rows._replace(table=self._widen_table(rows.table))
+            self._channel.send(to_json({"computed": computed}))  # under the lock: a flush that it causes must follow these rows
+            self._queue.append(rows)
+            self._queued_bytes += measure_memory(rows.table)
+            self._changed.notify_all()
+
+    def fail(self, errors: Mapping[int, str]) -> None:
+        if errors:
+            self._channel.send(to_json({"done": [[number, None, error] for number, error in errors.items()]}))
+
+    def flush(self) -> None:
+        """Close the part, and wait until the worker has been told of it."""
+        if os.getpid() == self._channel.pid:  # a forked child has no thread that writes
+            with self._changed:
+                self._request_close()
+                self._changed.wait_for(lambda: not self._queue)
+
+    def _request_close(self) -> None:
+        with self._changed:
+            self._queue.append(None)
+            self._changed.notify_all()
+
+    def _receive_flushes(self) -> None:
+        with contextlib.suppress(OSError):  # the program notices it when it asks for records
+            while True:
+                if self._channel.receive().get("flush"):
+                    self._request_close()
+
+    def _widen_table(self, table: pa.Table) -> pa.Table:
+        if self._schema is None or table.schema == self._schema:
+            self._schema = table.schema
+            return table
+        try:
+            self._schema = pa.schema(widen_fields(self._schema, table.schema))
+        except TypeError as error:
+            raise UnusableResult(str(error)) from None
+        columns = {}
+        for name, kind in zip(self._schema.names, self._schema.types, strict=True):
+            try:
+                columns[name] = table[name].cast(kind) if name in table.column_names else pa.nulls(table.num_rows, kind)
+            except pa.ArrowException as error:
+                raise UnusableResult(f"the column {name!r} does not fit into {kind}, which other batches need: {error}") from None
+        return pa.table(columns)
+
+    def _write_or_exit(self) -> None:
+        try:
+            self._write_parts()
+        except pa.ArrowNotImplementedError as error:
+            UnusableResult(f"the result cannot be stored as Parquet: {error}").end_task()
+        except Exception as error:
+            exit_process(f"{traceback.format_exc()}cannot write a part: {error}")
+
+    def _write_parts(self) -> None:
+        part, due = None, 0.0
+        while True:
+            with self._changed:
+                if not self._changed.wait_for(lambda: self._queue, due - time.monotonic() if part else None):
+                    self._queue.append(None)
+                rows = self._queue[0]
+            now = time.monotonic()
+            if part and (rows is None or now >= due or not part.accepts(rows)):
+                self._channel.send(to_json({"part": part.close(), "times": self._take_times()}))
+                part = None
+            if rows:
+                if not part:
+                    part = PartFile(self._folder)
+                    due = now + min(max((now - self._started_at) * _OPEN_SHARE, _MIN_OPEN_SECONDS), _MAX_OPEN_SECONDS)
+                part.append(rows)
+            with self._changed:
+                self._queue.popleft()
+                self._queued_bytes -= measure_memory(rows.table) if rows else 0
+                self._changed.notify_all()

@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads and prepares batches ahead of the model."""
+
+from __future__ import annotations
+
+import collections
+import math
+import sys
+import threading
+import time
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, NamedTuple
+
+from ._batch_rows import Records
+from ._stage_clock import StageClock
+
+_DEFAULT_THREADS, _DEFAULT_BYTES = 16, 1 << 30
+_MIN_AHEAD, _FIRST_AHEAD = 2, 4
+# The work that is kept ready beyond what reading and preparing take, since the worker may have to get a task first.
+_RESERVE_SECONDS = 0.1
+# With each batch, the longest time and the largest size so far count this much less.
+_DECAY = 0.98
+
+
+class Prepared(NamedTuple):
+    """Records, and what the function gets for them."""
+
+    records: Records
+    argument: Any
+
+
+class Prefetcher:
+    """Stays only as far ahead as the model needs: what it holds takes memory, and no other process can work on it.
+
+    `fetch` returns the next records and the seconds that reading them took, or None at the end. `prepare` runs in up to
+    `threads` threads; with 0, in the thread that fetches.
+    """
+
+    def __init__(
+        self,
+        fetch: Callable[[], tuple[Records, float] | None],
+        prepare: Callable[[Records], list[Prepared]],
+        threads: int | None,
+        clock: StageClock,
+    ) -> None:
+        self._fetch, self._prepare, self._clock = fetch, prepare, clock
+        self._pool = None if threads == 0 else ThreadPoolExecutor(threads or _DEFAULT_THREADS, "volley")
+        self._max_ahead = (threads or _DEFAULT_THREADS) + _MIN_AHEAD
+        self._max_bytes = sys.maxsize if threads else _DEFAULT_BYTES
+        self._changed = threading.Condition()
+        self._ready: collections.deque[list[Prepared]] = collections.deque()
+        self._ahead = 0
+        """The batches that were fetched and not taken."""
+        self._has_ended = False
+        self._error: BaseException | None = None
+        self._lead_seconds = self._model_seconds = self._taken_at = self._batch_bytes = 0.0
+        threading.Thread(target=self._forward_error, args=(self._fetch_batches,), name="volley", daemon=True).start()
+
+    def take_batch(self) -> list[Prepared] | None:
+        """Return the batch that was ready first, in pieces if some of its records have failed, or None at the end."""
+        with self._changed:
+            if self._taken_at:
+                seconds = time.monotonic() - self._taken_at
+                self._model_seconds = min(seconds, 2 * self._model_seconds or seconds)
+                self._changed.notify_all()
+            self._changed.wait_for(lambda: self._ready or self._error or (self._has_ended and not self._ahead))
+            if self._error:
+                raise self._error
+            if not self._ready:
+                return None
+            self._ahead -= 1
+            self._taken_at = time.monotonic()
+            self._changed.notify_all()
+            return self._ready.popleft()
+
+    def prepare_halves(self, records: Records) -> list[Prepared]:
+        """Prepare a batch again, in halves. The pool does it, so that one thread stays one thread."""
+        with self._clock.measure("preparing"):
+            halves = self._pool.map(self._prepare, records.halve()) if self._pool else map(self._prepare, records.halve())
+            return [piece for pieces in halves for piece in pieces]
+
+    def _count_wanted(self) -> int:
+        wanted = _FIRST_AHEAD if self._pool else _MIN_AHEAD
+        if self._model_seconds:
+            wanted = math.ceil((self._lead_seconds + _RESERVE_SECONDS) / self._model_seconds) + 1
+        return max(_MIN_AHEAD, min(wanted, self._max_ahead, int(self._max_bytes / (self._batch_bytes + 1))))
+
+    def _forward_error(self, work: Callable[..., None], *arguments: object) -> None:
+        try:
+            work(*arguments)
+        except BaseException as error:
+            with self._changed:
+                self._error = error
+                self._changed.notify_all()
+
+    def _fetch_batches(self) -> None:
+        while fetched := self._fetch():
+            with self._changed:
+                self._ahead += 1
+            if self._pool:
+                self._pool.submit(self._forward_error, self._prepare_batch, *fetched)
+            else:
+                self._prepare_batch(*fetched)
+            with self._changed:
+                self._changed.wait_for(lambda: self._ahead < self._count_wanted())
+        with self._changed:
+            self._has_ended = True
+            self._changed.notify_all()
+
+    def _prepare_batch(self, records: Records, reading_seconds: float) -> None:
+        started_at = time.monotonic()
+        with self._clock.measure("preparing" if self._pool else "reading"):
+            pieces = self._prepare(records)
+        size = records.table.nbytes + sum(_estimate_bytes(piece.argument) for piece in pieces)
+        with self._changed:
+            self._lead_seconds = max(reading_seconds + time.monotonic() - started_at, self._lead_seconds * _DECAY)
+            self._batch_bytes = max(size, self._batch_bytes * _DECAY)
+            self._ready.append(pieces)
+            self._changed.notify_all()
+
+
+def _estimate_bytes(value: Any, depth: int = 5) -> int:
+    """Estimate the memory of arrays, tensors, images and texts in containers, from a few entries of each list."""
+    if depth == 0 or isinstance(value, str | bytes | int | float):
+        return sys.getsizeof(value)
+    if isinstance(value, Mapping):
+        return sum(_estimate_bytes(member, depth - 1) for member in value.values())
+    if isinstance(value, list | tuple) or (getattr(getattr(value, "dtype", None), "hasobject", False) and value.ndim):
+        sample = value[:: len(value) // 4 + 1]
+        return sum(_estimate_bytes(entry, depth - 1) for entry in sample) * len(value) // max(len(sample), 1)
+    if hasattr(value, "getbands"):  # Pillow
+        return int(value.width * value.height * 4)
+    try:
+        return int(value.nbytes)
+    except Exception:  # a sparse tensor raises a RuntimeError
+        return sys.getsizeof(value) + _estimate_bytes(getattr(value, "__dict__", ""), depth - 1)

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Counts where the time of a process goes."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections.abc import Iterator
+
+_STAGES = ("model", "writing", "preparing", "reading")
+
+
+class StageClock:
+    """Each moment counts for the first of _STAGES that a caller is in, so waiting counts only while no call is in the model."""
+
+    def __init__(self, otherwise: str) -> None:
+        self._otherwise = otherwise
+        self._lock = threading.Lock()
+        self._callers, self._seconds = dict.fromkeys(_STAGES, 0), dict.fromkeys(_STAGES, 0.0)
+        self._since = time.monotonic()
+
+    @contextlib.contextmanager
+    def measure(self, stage: str) -> Iterator[None]:
+        self.add_callers(stage, 1)
+        try:
+            yield
+        finally:
+            self.add_callers(stage, -1)
+
+    def add_callers(self, stage: str, count: int) -> None:
+        with self._lock:
+            self._count_elapsed()
+            self._callers[stage] += count
+
+    def take_times(self) -> dict[str, float]:
+        """Return the seconds since the last call."""
+        with self._lock:
+            self._count_elapsed()
+            seconds, self._seconds = self._seconds, dict.fromkeys(_STAGES, 0.0)
+        return seconds
+
+    def _count_elapsed(self) -> None:
+        now = time.monotonic()
+        self._seconds[next(filter(self._callers.get, _STAGES), self._otherwise)] += now - self._since
+        self._since = now

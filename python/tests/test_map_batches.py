@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""map_batches and items through the real program."""
+
+import datetime
+import functools
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+import volley
+
+PACKAGES = str(Path(volley.__file__).parents[1])
+
+
+def test_documented_usage():
+    examples = re.findall(r"```python\n(.*?)```", (Path(__file__).parents[2] / "docs/batches.md").read_text(), re.S)
+    exec("\n".join(examples[:2]), {"__name__": "__main__"})
+
+
+def test_failed_record_is_named_and_the_others_are_reused():
+    class Model:
+        def __init__(self, top):
+            self.top = top
+
+        def __call__(self, batch):
+            return {"out": [self.top // int(n) for n in batch["id"]]}
+
+    os.mkdir("id")  # source and table are named like columns
+    pq.write_table(pa.table({"id": [2, 0, 3]}), "id/a.parquet")
+    run = functools.partial(volley.map_batches, functools.partial(Model, 12), "id", to="out", concurrency=1)
+    with pytest.raises(volley.JobFailed, match=r"record 1 \(id=0\): ZeroDivisionError") as raised:
+        run()
+    assert isinstance(raised.value.__cause__, ZeroDivisionError)
+    assert sorted(pq.read_table("out")["out"].to_pylist()) == [4, 6]
+    pq.write_table(pa.table({"id": [4]}), "id/b.parquet")
+    with pytest.warns(UserWarning, match="1 of 4 records"):
+        assert run(errors="skip", batch=2, threads=3).progress.reused == 2
+    assert sorted(pq.read_table("out")["out"].to_pylist()) == [3, 4, 6]
+
+
+def test_wrong_length_ends_the_job():
+    with pytest.raises(volley.VolleyError, match="'out' has 1 rows for a batch of 3"):
+        volley.map_batches(lambda batch: {"out": [1]}, pa.table({"id": [1, 2, 3]}), to="out", concurrency=1)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("wrong", [{"batch": 0}, {"format": "torch"}, {"errors": "return"}, {"init": (1,)}, {"keep": 3}, {"prepare": "x"}])
+def test_wrong_argument(wrong):
+    with pytest.raises((TypeError, ValueError), match=next(iter(wrong))):
+        volley.map_batches(len, "in.csv", to="out", **wrong)
+
+
+def run_items(program, **keys):
+    Path("label.py").write_text(program)
+    space = {"over": "in.parquet", "serve": True, "shard": {"rows": 8}, "onError": "skip"}
+    return volley.run({"command": [sys.executable, "label.py"], "map": space, "env": {"PYTHONPATH": PACKAGES}, "concurrency": 1, **keys})
+
+
+def test_items_from_a_prefetch_thread_are_halved():
+    pq.write_table(pa.table({"id": range(16)}), "in.parquet")
+    job = run_items("""
+import queue, threading, volley
+ready = queue.Queue(2)
+def fetch():
+    for batch in volley.items(4):
+        ready.put(batch)
+    ready.put(None)
+threading.Thread(target=fetch).start()
+while batch := ready.get():
+    with batch:
+        batch.done({"out": [1 / (record["id"] - 5) for record in batch]})
+""")
+    assert [row["out"] for row in job.results()] == [None if n == 5 else 1 / (n - 5) for n in range(16)]
+
+
+def test_items_write_parts_with_the_types_of_the_source():
+    source = pa.table({"id": pa.array(range(4), pa.int8()), "day": [datetime.date(2024, 2, 29)] * 4})
+    pq.write_table(source, "in.parquet")
+    program = """
+import numpy, volley
+def label(record):
+    assert record["id"] != 0 and record["day"] == "2024-02-29"
+    return {"error": "refused"} if record["id"] == 1 else {**record, "out": numpy.ones(2, "f4")}
+for batch in volley.items(4):
+    with batch:
+        batch.done(map(label, batch))
+"""
+    run_items(program, results={"to": "labels", "writer": "tasks"})
+    assert pq.read_table("labels").sort_by("id") == source[2:].append_column("out", pa.array([[1, 1]] * 2, pa.list_(pa.float32(), 2)))
+
+
+@pytest.mark.quick
+def test_items_by_hand_are_halved():
+    program = "import volley\nfor batch in volley.items(3):\n with batch: batch.done(6 // record['n'] for record in batch)"
+    env = {**os.environ, "PYTHONPATH": PACKAGES}
+    printed = subprocess.check_output([sys.executable, "-c", program], input='{"n":2}\n{"n":0}\n{"n":3}', text=True, env=env, timeout=60)
+    assert re.fullmatch('{"value":3}\n{"error":"ZeroDivisionError.*"}\n{"value":2}\n', printed)
