@@ -152,6 +152,18 @@ func List(ctx context.Context, folder string) (entries []Entry, _ error) {
 	return entries, ignoreMissing(err)
 }
 
+// Move gives a file of this size another name on its file system or server. After a kill an object may have both
+// names, and after a power cut a file its old one. The error for a missing file wraps fs.ErrNotExist.
+func Move(ctx context.Context, from, to string, size int64) error {
+	if !IsURL(from) {
+		return os.Rename(from, to)
+	}
+	if err := remote.CopyObject(ctx, from, to, size); err != nil {
+		return markMissing(err)
+	}
+	return Remove(ctx, from)
+}
+
 // Remove deletes a file. A missing one is no error.
 func Remove(ctx context.Context, where string) error {
 	if IsURL(where) {
