@@ -12,4 +12,23 @@
 // missing. So a reader may find too few rows while a job runs, but none twice, and one schema.
 //
 // Those first rows wait in a temporary file, with about 50 bytes of memory each. Later rows cost none.
+//
+// # Parts that tasks write
+//
+//	part-RECORD-ID-CHECKSUM.parquet  a published part: its first record, its id, a checksum of its size and end
+//	_volley/staged/JOB-ID.staged     a part on its way there
+//	_volley/owner.json               the job's name and Owner
+//	_volley/publisher.json           the job that may change the table
+//	_volley/FOLDERID.marker          one for each of the last submits, see [HasMarker]
+//
+// The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
+// rewritten notes them in its footer. There is no other state, so [Open] and a [Publisher] find out all from a listing
+// and the footers, whenever the last one was killed. A part whose checksum is wrong counts as deleted.
+//
+// A file enters the table only by a move from the staging folder, and only when receipts name all its rows. A rewritten
+// part is staged before the old file is removed, and moved after that. So each row is always in some file, and in at most
+// one that readers find. Time and memory grow with the parts and their runs of rows.
+//
+// The publisher that has started last has the table, and any other stops at its next step. A job never replaces the
+// table of a newer job of its cluster. Each kind of writer removes the other's parts, if they have the same owner.
 package tablefolder

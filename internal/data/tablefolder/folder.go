@@ -65,11 +65,15 @@ func (f folder) listParts(ctx context.Context) (map[string]bool, error) {
 	for _, e := range files {
 		if _, hasReceipt := parts[e.Name]; hasReceipt {
 			parts[e.Name] = true
-		} else if partName.MatchString(e.Name) {
-			return nil, fmt.Errorf("%s is not listed in %s, so its rows might be there twice: remove it", f.partPath(e.Name), receiptFolder)
+		} else if partName.MatchString(e.Name) && !publishedName.MatchString(e.Name) {
+			return nil, errUnlisted(f.partPath(e.Name))
 		}
 	}
 	return parts, nil
+}
+
+func errUnlisted(path string) error {
+	return fmt.Errorf("%s is not listed in %s, so its rows might be there twice: remove it", path, receiptFolder)
 }
 
 func (f folder) readReceipt(ctx context.Context, part string) (r receipt, _ error) {

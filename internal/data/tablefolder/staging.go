@@ -5,8 +5,13 @@ package tablefolder
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"time"
 
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -37,4 +42,31 @@ func HasMarker(ctx context.Context, to, folderID string) bool {
 
 func markerPath(to, folderID string) string {
 	return destination.Join(to, receiptFolder+"/"+folderID+markerSuffix)
+}
+
+// abandonedWrites returns the temporary files that killed processes have left in a staging folder on a file server.
+func abandonedWrites(to string) (paths []string) {
+	const longestSilence = time.Hour
+	if destination.IsURL(to) {
+		return nil
+	}
+	dir := destination.Join(to, stagingFolder)
+	entries, _ := os.ReadDir(dir) // the table is right with them
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), atomicfile.Prefix) && time.Since(info.ModTime()) > longestSilence {
+			paths = append(paths, destination.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// LockFolder waits until no other process has this lock, so that two commands that follow one job publish in turn.
+// Where there are no locks, the second may fail instead.
+func LockFolder(to string) (unlock func()) {
+	dir, err := os.Open(destination.Join(to, receiptFolder))
+	if err != nil {
+		return func() {}
+	}
+	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX)
+	return func() { dir.Close() }
 }

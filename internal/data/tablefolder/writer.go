@@ -3,6 +3,7 @@
 package tablefolder
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -44,6 +45,27 @@ type Options struct {
 	IsSlotUser bool
 	// CheckLease is called just before a part appears or is deleted, and fails if another writer may have taken over.
 	CheckLease func(context.Context) error
+}
+
+// readOwnReceipt refuses the part of a job with another name, user or project.
+func (o *Options) readOwnReceipt(ctx context.Context, part string) (receipt, error) {
+	r, err := folder(o.To).readReceipt(ctx, part)
+	owner := r.Owner
+	if err == nil && owner == nil {
+		owner, err = o.FindOwner(ctx, strings.Split(part, "-")[1])
+	}
+	if err != nil {
+		return r, err
+	}
+	return r, o.checkMayContinue(r.JobName, owner)
+}
+
+// checkMayContinue takes the name and the owner, which may be nil, of the job that has written a table.
+func (o *Options) checkMayContinue(jobName string, owner *Owner) error {
+	if jobName != o.JobName || owner != nil && !o.Owner.mayContinue(owner) {
+		return fmt.Errorf("%s has the table of %s: choose another folder in results.to, or remove that one if nobody needs it", o.To, owner.describeJob(jobName))
+	}
+	return nil
 }
 
 // Writer writes one table. After an error it can only be closed.
@@ -127,7 +149,7 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 		if !found[part] {
 			continue // its receipt stays until Finish, in case that a lost writer still uploads it
 		}
-		r, err := w.readOwnReceipt(ctx, part)
+		r, err := w.options.readOwnReceipt(ctx, part)
 		if err != nil {
 			return err
 		}
@@ -141,6 +163,9 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 			outdated[part] = r
 		}
 	}
+	if err := w.deleteTaskParts(ctx); err != nil {
+		return err
+	}
 	for _, part := range invalid {
 		if err := w.deletePart(ctx, part); err != nil {
 			return err
@@ -152,17 +177,20 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 	return nil
 }
 
-// readOwnReceipt refuses the part of a job with another name, user or project.
-func (w *Writer) readOwnReceipt(ctx context.Context, part string) (receipt, error) {
-	r, err := w.folder.readReceipt(ctx, part)
-	owner := r.Owner
-	if err == nil && owner == nil {
-		owner, err = w.options.FindOwner(ctx, strings.Split(part, "-")[1])
+// deleteTaskParts removes what the same owner's jobs have written with `writer: tasks`, and stops their publisher.
+func (w *Writer) deleteTaskParts(ctx context.Context) error {
+	l, err := listTable(ctx, w.options.To)
+	if err != nil || len(l.files) == 0 {
+		return err
 	}
-	if err == nil && (r.JobName != w.options.JobName || owner != nil && !w.options.Owner.mayContinue(owner)) {
-		err = fmt.Errorf("%s has the table of %s: choose another folder in results.to, or remove that one if nobody needs it", w.folder, owner.describeJob(r.JobName))
+	if err := cmp.Or(l.checkOwnerOfTaskParts(ctx, &w.options), w.options.CheckLease(ctx)); err != nil {
+		return err
 	}
-	return r, err
+	if err := destination.Remove(ctx, w.folder.partPath(publisherFile)); err != nil {
+		return err
+	}
+	published := slices.DeleteFunc(l.files, func(f *partFile) bool { return !f.isPublished }) // a waiting job may have staged the others
+	return inParallel(ctx, published, func(f *partFile) error { return destination.Remove(ctx, f.path) })
 }
 
 // takeAllOrNone counts the hashes down, unless one of them is lacking.
@@ -238,7 +266,7 @@ func (w *Writer) Finish(ctx context.Context) error {
 			continue
 		}
 		if isThere {
-			if _, err := w.readOwnReceipt(ctx, part); err != nil {
+			if _, err := w.options.readOwnReceipt(ctx, part); err != nil {
 				return err
 			}
 		}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+)
+
+const (
+	// filesAtOnce hides the latency of S3 and of file servers.
+	filesAtOnce = 32
+	// maxListings bounds how often a folder is listed because a publisher has moved its files meanwhile.
+	maxListings = 4
+)
+
+// listing is what the folder of a table has.
+type listing struct {
+	// files are the parts of tasks, the published ones first.
+	files []*partFile
+	// writerParts are the names of a Writer's parts, and foreign those of other Parquet files.
+	writerParts, foreign []string
+}
+
+// listTable lists the staged files first, so that it misses none that is published meanwhile.
+func listTable(ctx context.Context, to string) (*listing, error) {
+	staging := destination.Join(to, stagingFolder)
+	staged, stagedErr := destination.List(ctx, staging)
+	published, err := destination.List(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	l := &listing{}
+	for _, e := range published {
+		switch f := parsePartFile(to, e, true); {
+		case f != nil:
+			l.files = append(l.files, f)
+		case partName.MatchString(e.Name):
+			l.writerParts = append(l.writerParts, e.Name)
+		case strings.HasSuffix(strings.ToLower(e.Name), ".parquet"):
+			l.foreign = append(l.foreign, e.Name)
+		}
+	}
+	for _, e := range staged {
+		if f := parsePartFile(staging, e, false); f != nil {
+			l.files = append(l.files, f)
+		}
+	}
+	return l, stagedErr
+}
+
+// scanTable is listTable with the footers read, except of the known files.
+func scanTable(ctx context.Context, to string, known []*partFile, schemas *schemaSet) (l *listing, err error) {
+	for range maxListings {
+		if l, err = listTable(ctx, to); err != nil {
+			return nil, err
+		}
+		listed := len(l.files)
+		if err := l.readFooters(ctx, known, schemas); err != nil || len(l.files) == listed {
+			return l, err
+		}
+		known = l.files
+	}
+	return l, nil
+}
+
+// readFooters drops the files that have vanished.
+func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *schemaSet) error {
+	byPath := make(map[string]*partFile, len(known))
+	for _, f := range known {
+		byPath[f.path] = f
+	}
+	err := inParallel(ctx, l.files, func(f *partFile) error {
+		if before := byPath[f.path]; before != nil && before.isUnchanged(ctx, f.size) {
+			*f = *before
+			return nil
+		}
+		err := f.readFooter(ctx, schemas)
+		if errors.Is(err, fs.ErrNotExist) {
+			f.path, err = "", nil
+		}
+		return err
+	})
+	l.files = slices.DeleteFunc(l.files, func(f *partFile) bool { return f.path == "" })
+	return err
+}
+
+// checkOwner refuses the table of another job. It returns the number of rows in the parts of a Writer.
+func (l *listing) checkOwner(ctx context.Context, o *Options) (writerRows uint64, _ error) {
+	if err := l.checkOwnerOfTaskParts(ctx, o); err != nil {
+		return 0, err
+	}
+	for _, part := range l.writerParts {
+		r, err := o.readOwnReceipt(ctx, part)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = errUnlisted(folder(o.To).partPath(part))
+		}
+		if err != nil {
+			return 0, err
+		}
+		writerRows += uint64(len(r.RowHashes))
+	}
+	return writerRows, nil
+}
+
+// checkOwnerOfTaskParts gives a folder without parts to any job.
+func (l *listing) checkOwnerOfTaskParts(ctx context.Context, o *Options) error {
+	if len(l.files) == 0 {
+		return nil
+	}
+	var note ownerNote
+	switch err := readNote(ctx, o.To, ownerFile, &note); {
+	case err != nil:
+		return err
+	case note.Owner != nil:
+		return o.checkMayContinue(note.JobName, note.Owner)
+	case l.files[0].isPublished:
+		return fmt.Errorf("%s has parts of a table, and no %s that says whose they are: put that back, remove them, or choose another folder in results.to", o.To, ownerFile)
+	}
+	return nil
+}
+
+// inParallel calls f with all items, and begins no more after an error.
+func inParallel[T any](ctx context.Context, items []T, f func(T) error) error {
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(filesAtOnce)
+	for i := 0; i < len(items) && failed.Err() == nil; i++ {
+		group.Go(func() error { return f(items[i]) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}

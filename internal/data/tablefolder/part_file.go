@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base32"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/parquetpart"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/sharding"
+)
+
+var (
+	// publishedName also matches partName, so that older programs refuse such a folder and add no rows to it.
+	publishedName = lazyregexp.New(`^part-(\d{10})-(\d{20})-[A-Z2-7]{8}\.parquet$`)
+	stagedName    = lazyregexp.New(`^(\d+)-(\d{20})\.staged$`)
+
+	errDamagedPart = errors.New("it was cut off or replaced")
+)
+
+// checksumBytes is how much of a file's end its checksum covers.
+const checksumBytes = 16 << 10
+
+// partFile is a file with rows of a task's part.
+type partFile struct {
+	path        string
+	id          uint64
+	size        int64
+	isPublished bool
+	// job has staged it; 0 if it is published.
+	job uint64
+
+	// These are read from the file. rows are numbered as the task wrote them; nil: it is damaged, or was not read yet.
+	rows     *sharding.Set
+	schema   *parquetpart.Schema
+	checksum string
+}
+
+// parsePartFile returns nil unless an entry of the table's folder, or else of its staging folder, is a task's part.
+func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile {
+	pattern := stagedName
+	if isPublished {
+		pattern = publishedName
+	}
+	match := pattern.FindStringSubmatch(e.Name)
+	if match == nil {
+		return nil
+	}
+	// A number that is too large gives one that no receipt names.
+	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, isPublished: isPublished}
+	f.id, _ = strconv.ParseUint(match[2], 10, 64)
+	if !isPublished {
+		f.job, _ = strconv.ParseUint(match[1], 10, 64)
+	}
+	return f
+}
+
+// nameInTable sorts the parts by their first record, so that readers get the rows about in order.
+func (f *partFile) nameInTable(firstRecord uint64) string {
+	return fmt.Sprintf("part-%010d-%020d-%s.parquet", firstRecord, f.id, f.checksum)
+}
+
+func (f *partFile) checksumOf(content *destination.File) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", f.id, content.Size, content.Tail[max(len(content.Tail)-checksumBytes, 0):]))
+	return base32.StdEncoding.EncodeToString(sum[:5])
+}
+
+// openContent fails with errDamagedPart only if the file could be read and is wrong.
+func (f *partFile) openContent(ctx context.Context) (*OpenPart, error) {
+	content, err := destination.OpenFile(ctx, f.path)
+	if err != nil {
+		return nil, err
+	}
+	checksum := f.checksumOf(content)
+	if f.isPublished && !strings.HasSuffix(f.path, checksum+".parquet") {
+		content.Close()
+		return nil, fmt.Errorf("%s: %w", f.path, errDamagedPart)
+	}
+	part, err := parquetpart.Open(content, content.Size)
+	if err == nil {
+		return &OpenPart{Part: part, TaskRows: part.OriginalRows(), content: content, checksum: checksum}, nil
+	}
+	content.Close()
+	if f.isPublished || content.ReadError() != nil {
+		return nil, fmt.Errorf("read %s: %w", f.path, errors.Join(err, content.ReadError()))
+	}
+	return nil, fmt.Errorf("%s: %w: %w", f.path, errDamagedPart, err)
+}
+
+// readFooter completes f. Damage is no error.
+func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
+	part, err := f.openContent(ctx)
+	if errors.Is(err, errDamagedPart) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer part.Close()
+	f.size, f.rows, f.schema, f.checksum = part.content.Size, part.TaskRows, schemas.intern(part.Schema()), part.checksum
+	return nil
+}
+
+// isUnchanged compares a file that was read before with a new listing. In S3 it spares the requests for the checksum.
+func (f *partFile) isUnchanged(ctx context.Context, size int64) bool {
+	if f.size != size || destination.IsURL(f.path) {
+		return f.size == size
+	}
+	content, err := destination.OpenFile(ctx, f.path)
+	if err != nil {
+		return false
+	}
+	defer content.Close()
+	return f.checksumOf(content) == f.checksum
+}
+
+// positionsOf returns where in the file those of the task's rows are that it has. f may be nil.
+func (f *partFile) positionsOf(wanted *sharding.Set) *sharding.Set {
+	positions, at := new(sharding.Set), uint64(0)
+	if f == nil || f.rows == nil {
+		return positions
+	}
+	for held := range f.rows.Ranges() {
+		for r := range wanted.RangesIn(held) {
+			positions.AddRange(at+r.First-held.First, r.Count)
+		}
+		at += held.Count
+	}
+	return positions
+}

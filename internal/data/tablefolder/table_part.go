@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"slices"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// tablePart is what a Publisher knows of one id. One goroutine has it at a time.
+type tablePart struct {
+	id uint64
+	// wanted are the rows that receipts name. digest and firstRecord are as in PartSelection.
+	wanted      sharding.Set
+	digest      []byte
+	firstRecord uint64
+
+	// files has several only after a kill. chosen is the one that gives the rows, or nil.
+	files  []*partFile
+	chosen *partFile
+}
+
+// chooseFile takes the file with the most wanted rows, and among equals the published one.
+func (t *tablePart) chooseFile() {
+	t.chosen = nil
+	most := uint64(0)
+	for _, f := range t.files {
+		if n := f.positionsOf(&t.wanted).Len(); n > most || n == most && n > 0 && f.isPublished {
+			t.chosen, most = f, n
+		}
+	}
+}
+
+// missingRows counts the wanted rows that the chosen file lacks.
+func (t *tablePart) missingRows() uint64 {
+	return t.wanted.Len() - t.chosen.positionsOf(&t.wanted).Len()
+}
+
+// hasExtraRows reports whether the chosen file has rows that no receipt names.
+func (t *tablePart) hasExtraRows() bool {
+	return t.chosen.positionsOf(&t.wanted).Len() < t.chosen.rows.Len()
+}
+
+func (t *tablePart) forgetFile(path string) {
+	t.files = slices.DeleteFunc(t.files, func(f *partFile) bool { return f.path == path })
+}
