@@ -91,6 +91,7 @@ type Client struct {
 	schedules    volleyv1.ScheduleServiceClient
 	tags         volleyv1.TagServiceClient
 	space        volleyv1.SpaceServiceClient
+	parts        volleyv1.PartServiceClient
 	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
@@ -128,6 +129,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
 	c.schedules = volleyv1.NewScheduleServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
+	c.parts = volleyv1.NewPartServiceClient(conn)
 	c.space = volleyv1.NewSpaceServiceClient(conn)
 	c.histories = volleyv1.NewHistoryServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
@@ -588,6 +590,20 @@ func (c *Client) ReadOutput(ctx context.Context, job string, digest []byte, w io
 		return fmt.Errorf("%s: its content is damaged", op)
 	}
 	return nil
+}
+
+// FollowParts yields which rows belong to the table that the tasks of a job write, until they have ended. After a
+// restart of the coordinator it starts over. An error is the last element.
+func (c *Client) FollowParts(ctx context.Context, job string) iter.Seq2[*volleyv1.FollowPartsResponse, error] {
+	return resumableStream(ctx, c, "follow the parts of job "+job, func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.FollowPartsResponse], error) {
+		return c.parts.FollowParts(ctx, &volleyv1.FollowPartsRequest{JobId: job})
+	}, func(*volleyv1.FollowPartsResponse) bool { return true })
+}
+
+// ReleaseParts says that the table's folder has all those rows, so that the coordinator need not keep any.
+func (c *Client) ReleaseParts(ctx context.Context, job string) error {
+	_, err := call(ctx, c, "release the parts of job "+job, c.parts.ReleaseParts, &volleyv1.ReleasePartsRequest{JobId: job})
+	return err
 }
 
 // StoreImage stores the layers that the coordinator lacks of an image without a repository. A job with

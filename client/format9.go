@@ -12,6 +12,8 @@ import (
 // featureOfFormat9 names, for users, something in a job that a cluster without knows_format9 would ignore; empty: nothing.
 func featureOfFormat9(spec *volleyv1.JobSpec) string {
 	switch {
+	case spec.GetResults().GetWrittenByTasks():
+		return "`results.writer: tasks`"
 	case spec.GetSpace().GetSweep().GetWandb() != nil:
 		return "sweep files of W&B"
 	case spec.GetSpace().GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_TPE:

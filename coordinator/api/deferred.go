@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -43,13 +44,18 @@ func readDeferredJob(ctx context.Context, eng Engine, who request.Caller, id str
 
 // checkCompanionSubmit lets a companion task complete the job that it serves, and submit nothing else.
 func checkCompanionSubmit(ctx context.Context, eng Engine, req *volleyv1.SubmitJobRequest) error {
+	return checkCompanionServes(ctx, eng, req.GetCompletesJob())
+}
+
+// checkCompanionServes refuses the companion of any job but the one with this id.
+func checkCompanionServes(ctx context.Context, eng Engine, id string) error {
 	lease, isCompanion := credential.CompanionLease(ctx)
 	if !isCompanion {
 		return nil
 	}
 	refusal := status.Error(codes.PermissionDenied, "a companion task may only complete the job that it serves")
 	if err := eng.View(ctx, func(st *state.State) {
-		if j := st.ServedJob(lease); j != nil && j.IDString() == req.GetCompletesJob() {
+		if j := st.ServedJob(lease); j != nil && j.IDString() == id {
 			refusal = nil
 		}
 	}); err != nil {
@@ -71,7 +77,8 @@ func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depen
 		}
 	})
 	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) && hasSameExtraFiles(waiting, spec) &&
-		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && proto.Equal(deferredWork(waiting), deferredWork(spec))
+		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && proto.Equal(deferredWork(waiting), deferredWork(spec)) &&
+		planner.WriteSameTable(waiting, spec)
 	return out, request.ToStatus(err)
 }
 

@@ -39,6 +39,8 @@ type jobReading struct {
 	number   uint64
 	job      *volleyv1.Job
 	terminal bool
+	// tasksEnded comes before terminal in a job with a companion.
+	tasksEnded bool
 	// err is set if the job was purged or the engine has stopped. Such a reading
 	// is the topic's last.
 	err error
@@ -179,7 +181,7 @@ func (h *hub) watch(st *state.State, j *state.Job, interval time.Duration) (*wat
 // read takes a reading of a job. Call it inside a view, with mu held.
 func (h *hub) read(st *state.State, j *state.Job) jobReading {
 	h.readings++
-	return jobReading{number: h.readings, job: liveJob(st, j, h.images, h.waits), terminal: j.Terminal()}
+	return jobReading{number: h.readings, job: liveJob(st, j, h.images, h.waits), terminal: j.Terminal(), tasksEnded: j.TasksEnded()}
 }
 
 func (w *watcher) close() {

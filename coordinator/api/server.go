@@ -272,6 +272,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterOutputServiceServer(r, s.outputs)
+	volleyv1.RegisterPartServiceServer(r, &partService{engine: s.hub.engine, hub: s.hub, points: s.points, blobs: s.Blobs})
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterNotifyServiceServer(r, notify.Service{Notifier: s.Notifier})
 	volleyv1.RegisterQueueServiceServer(r, s.queues)

@@ -265,6 +265,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err != nil {
 		return nil, request.ToStatus(err)
 	}
+	if table := spec.GetResults(); table != nil {
+		table.Inventory = nil // only the plan needs it
+	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.
 		last, err := from.SourcesFor(p)

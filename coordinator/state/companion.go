@@ -27,7 +27,7 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 	of := j.Spec
 	spec := &volleyv1.JobSpec{
 		Name:      "companion of job " + j.IDString(), // no user's job has such a name
-		Companion: &volleyv1.Companion{Job: j.ID, Kind: kind},
+		Companion: &volleyv1.Companion{Job: j.ID, Kind: kind, ForParts: of.GetResults().GetWrittenByTasks()},
 		Command:   []string{"volley", "companion", strconv.Itoa(int(kind)), j.IDString()},
 		Queue:     of.GetQueue(), Group: of.GetGroup(), Placement: of.GetPlacement(), SubmitDir: of.GetSubmitDir(),
 		Secrets: of.GetSecrets(), BaseEnv: of.GetBaseEnv(),
@@ -52,6 +52,9 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 // needsTableWriter reports whether a job has something for JobSpec.results. Until then it costs no process, and the
 // table of an earlier job stays.
 func needsTableWriter(j *Job) bool {
+	if j.Spec.GetResults().GetWrittenByTasks() { // a task that has skipped all its records must not cost the table
+		return j.records != nil && j.records.doneCount+j.records.reusedCount > 0
+	}
 	return j.Spec.GetResults() != nil && (j.succeeded > 0 || j.records != nil && j.records.doneCount > 0)
 }
 

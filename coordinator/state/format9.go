@@ -15,6 +15,9 @@ func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 || c.GetWholeDir() || c.GetRank0Saves() {
 		return true
 	}
+	if spec.GetResults().GetWrittenByTasks() || spec.GetCompanion().GetForParts() {
+		return true
+	}
 	return sharding.SweepFeatureOfFormat9(spec) != "" || sharding.MapFeatureOfFormat9(spec) != "" ||
 		spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED ||
 		sharding.HasFormatsForFalse(spec)

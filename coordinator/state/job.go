@@ -81,6 +81,8 @@ type Job struct {
 	KeptDone bool
 	// Pinned: it cannot be purged.
 	Pinned bool
+	// partsReleased: its table was complete, and it has not run again since.
+	partsReleased bool
 }
 
 // Best is the best task by the job's metric.
@@ -135,6 +137,11 @@ func (j *Job) TasksEnded() bool { return j.succeeded+j.failed == j.Size && !j.Aw
 
 // IsCompanion reports whether the job serves another, see volleyv1.Companion.
 func (j *Job) IsCompanion() bool { return j.Spec.GetCompanion() != nil }
+
+// HasUnpublishedParts is Job.has_unpublished_parts.
+func (j *Job) HasUnpublishedParts() bool {
+	return j.Spec.GetResults().GetWrittenByTasks() && !j.partsReleased && needsTableWriter(j)
+}
 
 // CompanionError is Job.companion_error.
 func (j *Job) CompanionError() string { return j.companionError }
@@ -1105,7 +1112,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	}
 	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
-	p.CompanionError = j.companionError
+	p.CompanionError, p.HasUnpublishedParts = j.companionError, j.HasUnpublishedParts()
 	if j.cancel {
 		p.CancelledBy = j.cancelledBy
 	}
@@ -1249,7 +1256,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 	}
 	m.Packing, m.Records, m.OtherReasons = j.packing.snapshot(), j.records.snapshot(), j.otherReasons.snapshot()
 	m.Postponed = j.postponed.snapshot()
-	m.Companions, m.CompanionError = j.companions, j.companionError
+	m.Companions, m.CompanionError, m.PartsReleased = j.companions, j.companionError, j.partsReleased
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
@@ -1263,7 +1270,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
-		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
+		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(), partsReleased: m.GetPartsReleased(),
 	}
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(),

@@ -595,7 +595,7 @@ func (lc *jobLifecycle) reopen(j *Job) {
 		lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return id == j.ID })
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
-	j.Stopped, j.otherReasons = 0, nil
+	j.Stopped, j.otherReasons, j.partsReleased = 0, nil, false
 	companions := j.companions
 	j.jobLinks = j.withCompanions(nil, "")
 	lc.purgeCompanions(companions)

@@ -186,6 +186,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: a.num(0), Attempt: uint32(a.numOf("attempt", 1)), Reason: why}}}
 	case "takeback":
 		return &journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: a.num(0), Runs: a.runsOf("runs")}}}
+	case "releaseparts":
+		return &journalv1.Entry{Op: &journalv1.Entry_ReleaseParts{ReleaseParts: &journalv1.ReleaseParts{Job: a.num(0)}}}
 	case "pin", "unpin":
 		return &journalv1.Entry{Op: &journalv1.Entry_JobPin{JobPin: &journalv1.JobPin{Job: a.num(0), Pinned: cmd == "pin"}}}
 	case "purge":
@@ -280,8 +282,8 @@ func (a args) hello(s *script) *volleyv1.Hello {
 	}
 	a.devices(h)
 	h.Machine, h.KnowsRecords = a.machine(), a.flag("records")
-	h.KnowsFormat8 = h.KnowsFormat8 || a.flag("grow")
-	h.KnowsFormat9 = h.KnowsFormat9 || a.flag("tpe")
+	h.KnowsFormat8 = h.KnowsFormat8 || a.flag("grow") || a.flag("parts")
+	h.KnowsFormat9 = h.KnowsFormat9 || a.flag("tpe") || a.flag("parts")
 	for _, w := range a.pos {
 		v, ok := strings.CutPrefix(w, "held=")
 		if !ok {

@@ -33,6 +33,9 @@ func (a args) mapOfSubmit(op *journalv1.Submit) {
 		op.Spec.Space = mapSpace(1, 1, false)
 		op.Spec.Space.GetMap().Grow = &volleyv1.Grow{MaxRecords: most}
 	}
+	if a.flag("parts") {
+		op.Spec.Results = &volleyv1.ResultTable{To: "/table", WrittenByTasks: true}
+	}
 	if a.flag("tpe") {
 		op.Spec.Space = adaptiveSpace(op.GetSize())
 	}

@@ -271,6 +271,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.lifecycle.releaseMultiNode(op.GangRelease)
 	case *journalv1.Entry_TakeBack:
 		return s.leases.takeBack(op.TakeBack)
+	case *journalv1.Entry_ReleaseParts:
+		return releaseParts(s, op.ReleaseParts)
 	case *journalv1.Entry_JobPin:
 		return pinJob(s, op.JobPin)
 	case *journalv1.Entry_Purge:

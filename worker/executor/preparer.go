@@ -341,8 +341,12 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 		if !filepath.IsAbs(path) {
 			continue
 		}
+		wouldBeLost := c.GetKind() == volleyv1.CompanionKind_COMPANION_KIND_TABLE && p.cfg.tasksHaveOtherUser() && sandbox.PathToShow(filepath.Join(path, "part"), "") != ""
+		if wouldBeLost && c.GetForParts() {
+			continue // it does not see the folder, and leaves the table to the client
+		}
 		prep.external = append(prep.external, path)
-		if c.GetKind() == volleyv1.CompanionKind_COMPANION_KIND_TABLE && p.cfg.tasksHaveOtherUser() && sandbox.PathToShow(filepath.Join(path, "part"), "") != "" {
+		if wouldBeLost {
 			return fmt.Errorf("%s would be lost, since every task has temporary directories of its own: choose a shared folder or s3://", path)
 		}
 	}

@@ -72,6 +72,13 @@ func (c *Claims) ClaimForJob(job uint64, digest []byte) {
 	c.byJob[job][key], c.seen[key] = true, true
 }
 
+// EndJobClaims is for a job whose tasks have ended, and whose files should go before its companion ends.
+func (c *Claims) EndJobClaims(job uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byJob, job)
+}
+
 // ClaimForCall keeps these files, and those of all jobs that exist now, until ctx ends.
 func (c *Claims) ClaimForCall(ctx context.Context, digests ...[]byte) {
 	c.mu.Lock()
@@ -140,7 +147,7 @@ func (c *Claims) beginSweep(st *state.State) (untrackedSince time.Time) {
 	for _, w := range st.Workers() {
 		for _, lease := range w.Leases() {
 			j := st.Job(st.Lease(lease).Job)
-			if j == nil || j.ID > c.lastUntracked || j.Spec.GetOutputs() == nil {
+			if j == nil || j.ID > c.lastUntracked || j.Spec.GetOutputs() == nil && !j.Spec.GetResults().GetWrittenByTasks() {
 				continue
 			}
 			if at := time.UnixMilli(j.Created).Add(-jobresults.ClockMargin); untrackedSince.IsZero() || at.Before(untrackedSince) {

@@ -158,7 +158,7 @@ func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, out
 	if hasSucceeded && isDeferred {
 		doubt = cmp.Or(doubt, "only if what it reads has changed")
 	}
-	if hasSucceeded && (!proto.Equal(now.GetResults(), was.GetResults()) || now.GetOutputs().GetTo() != was.GetOutputs().GetTo()) {
+	if hasSucceeded && (!planner.WriteSameTable(now, was) || now.GetOutputs().GetTo() != was.GetOutputs().GetTo()) {
 		doubt = "its results go elsewhere"
 	}
 	c.hasFoundChange = c.hasFoundChange || change != ""

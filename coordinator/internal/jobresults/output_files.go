@@ -33,8 +33,11 @@ const (
 var ErrJobRemoved = errors.New("the job was removed meanwhile")
 
 // MayHaveFiles reports whether results of a job may list files: its own, or those of a different job that it was
-// told to reuse.
+// told to reuse. Parts of a table count until they are published.
 func MayHaveFiles(j *state.Job) bool {
+	if j.HasUnpublishedParts() || j.Spec.GetResults().GetWrittenByTasks() && !j.TasksEnded() {
+		return true
+	}
 	return j.Spec.GetOutputs() != nil || j.KeptDone || len(j.Spec.GetProvenance().GetAcceptedJobs()) > 0
 }
 
@@ -90,7 +93,31 @@ func AddFilesOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs,
 // EachFileOfJob calls use with the files that AddFilesOfJob adds.
 func EachFileOfJob(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, use func(*volleyv1.OutputFile)) error {
 	ofAny := func(_ uint64, f *volleyv1.OutputFile) { use(f) }
-	return EachFileByOwner(ctx, eng, blobs, job, ofAny, ofAny)
+	if err := EachFileByOwner(ctx, eng, blobs, job, ofAny, ofAny); err != nil {
+		return err
+	}
+	return EachStoredPart(ctx, eng, blobs, job, use)
+}
+
+// EachStoredPart calls use with the unpublished parts of a job's table that were stored like outputs. It knows only
+// their digests, and may repeat one.
+func EachStoredPart(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, use func(*volleyv1.OutputFile)) error {
+	var earlier []*volleyv1.EarlierRows
+	var chunks []state.RowChunk
+	if err := viewLocalJob(ctx, eng, job, func(j *state.Job) {
+		if j.HasUnpublishedParts() {
+			earlier, chunks = j.EarlierRows(), j.RowChunks()
+		}
+	}); err != nil {
+		return err
+	}
+	last := ""
+	return ignoreLost(EachReceipt(ctx, blobs, earlier, chunks, sharding.MaxRecords, func(r ReceiptRun) {
+		if r.Digest != "" && r.Digest != last {
+			last = r.Digest
+			use(&volleyv1.OutputFile{Digest: []byte(last)})
+		}
+	}))
 }
 
 // FileVisitor gets a file with the number of the task or record that has made it.
@@ -106,7 +133,7 @@ func (use FileVisitor) visitEntry(e rows.Entry) error {
 	return nil
 }
 
-// EachFileByOwner is EachFileOfJob for a caller that has to know whose each file is.
+// EachFileByOwner is EachFileOfJob for a caller that has to know whose each file is. It leaves out parts of tables.
 func EachFileByOwner(ctx context.Context, eng request.Engine, blobs dataset.Blobs, job uint64, ofTask, ofRecord FileVisitor) error {
 	if err := eachTaskResult(ctx, eng, blobs, job, ofTask.visitEntry); err != nil {
 		return err
@@ -114,7 +141,7 @@ func EachFileByOwner(ctx context.Context, eng request.Engine, blobs dataset.Blob
 	var earlier []*volleyv1.EarlierRows
 	var chunks []state.RowChunk
 	if err := viewLocalJob(ctx, eng, job, func(j *state.Job) {
-		if points.DataOf(j.Spec) != nil {
+		if points.DataOf(j.Spec) != nil && !j.Spec.GetResults().GetWrittenByTasks() { // receipts list no outputs
 			earlier, chunks = j.EarlierRows(), j.RowChunks()
 		}
 	}); err != nil {

@@ -3,6 +3,7 @@
 package jobresults
 
 import (
+	"bytes"
 	"context"
 	"io"
 
@@ -20,13 +21,32 @@ type RowCursor struct {
 
 // EachNewRow is EachRow for the entries that have come since its last call. After an error the cursor is of no use.
 func (c *RowCursor) EachNewRow(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func(rows.Entry) error) error {
+	return c.eachUnread(ctx, blobs, chunks, func(unread []byte) error { return EachRow(ctx, blobs, []state.RowChunk{{Held: unread}}, f) })
+}
+
+// eachNewReceipt is EachNewRow for receipts, which it leaves as runs.
+func (c *RowCursor) eachNewReceipt(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func(ReceiptRun)) error {
+	return c.eachUnread(ctx, blobs, chunks, func(unread []byte) error {
+		for e, err := range rows.ReadRuns(bytes.NewReader(unread)) {
+			if err != nil {
+				return err
+			}
+			if receipt, ok := e.Receipt(); ok {
+				f(ReceiptRun{e.Record, receipt})
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+func (c *RowCursor) eachUnread(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func([]byte) error) error {
 	for _, chunk := range chunks[min(c.blobs, len(chunks)):] {
 		content, err := readChunk(ctx, blobs, chunk)
 		if err != nil {
 			return err
 		}
 		unread := content[min(c.bytes, len(content)):]
-		if err := EachRow(ctx, blobs, []state.RowChunk{{Held: unread}}, f); err != nil {
+		if err := f(unread); err != nil {
 			return err
 		}
 		c.bytes += len(unread)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,6 +21,9 @@ func checkResultTable(spec *volleyv1.JobSpec) error {
 		return request.Invalid("results.to %q: want an absolute path or an s3:// URL", request.Clip(to))
 	case table.GetFormat() != "parquet" && table.GetFormat() != "jsonl":
 		return request.Invalid("results.format %q: want parquet or jsonl", request.Clip(table.GetFormat()))
+	}
+	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
+		return request.Invalid("results.writer: %s", why)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@
 // complete the provenance in the spec that they are given.
 //
 // A result whose outputs are known to be gone is not reused. A store that does not answer proves nothing.
+// Where tasks write the table, a record is reused only if ResultTable.inventory has its rows, or its part is stored.
 //
 // A job with another metric or more outputs reuses results too: their logs and files are read again, through
 // [TaskReader]. A plan then waits for nodes, and a submit for the upload of those outputs.

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -35,6 +36,12 @@ type outputChecker struct {
 	findLost FindLostFunc
 	// mayBeFused is as in recordMatcher.
 	mayBeFused bool
+	// table is set if the tasks write the table, whose rows then count like outputs. Those of joinedJob, which does
+	// the same work, are newer than this inventory.
+	table     *inventory.Inventory
+	joinedJob string
+	// hasLostRows says that some job's rows were not in the table.
+	hasLostRows bool
 
 	// isLost has the digests that were searched for. Jobs that reuse results share most of them.
 	isLost map[string]bool
@@ -45,7 +52,11 @@ type outputChecker struct {
 
 // findOwnersOfLost returns the tasks whose results, and the records whose rows, list an output that is gone.
 func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (tasks, records *sharding.Set, err error) {
-	tasks, records = new(sharding.Set), new(sharding.Set)
+	tasks = new(sharding.Set)
+	if records, err = findLostRows(ctx, c, j); err != nil {
+		return nil, nil, err
+	}
+	c.hasLostRows = c.hasLostRows || !records.Empty()
 	if !j.mayHaveFiles {
 		return tasks, records, nil
 	}
@@ -66,12 +77,7 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 	}
 	err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
 	if err == nil {
-		began := time.Now()
-		lost, searchErr := c.findLost(ctx, unknown, outputPatience)
-		c.spent, c.isIncomplete = c.spent+time.Since(began), c.isIncomplete || searchErr != nil
-		for _, d := range lost {
-			c.isLost[string(d)] = true
-		}
+		lost := c.searchFor(ctx, unknown)
 		if len(lost) > 0 { // rare, so the owners were not kept in memory
 			err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
 		}
@@ -90,6 +96,25 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 		tasks.Union(fused)
 	}
 	return tasks, records, ctx.Err()
+}
+
+// searchFor notes and returns which of the digests are lost.
+func (c *outputChecker) searchFor(ctx context.Context, digests [][]byte) [][]byte {
+	began := time.Now()
+	lost, err := c.findLost(ctx, digests, outputPatience)
+	c.spent, c.isIncomplete = c.spent+time.Since(began), c.isIncomplete || err != nil
+	for _, d := range lost {
+		c.isLost[string(d)] = true
+	}
+	return lost
+}
+
+// lostReason is the reason of a plan for what the checker has found, with a number.
+func (c *outputChecker) lostReason() string {
+	if c.hasLostRows {
+		return lostRowsReason
+	}
+	return lostOutputsReason
 }
 
 // takeLostRecords removes the records with lost outputs from done, and their tasks from j.Done. It returns those records.
@@ -158,7 +183,7 @@ func (c *outputChecker) dropLostTasks(ctx context.Context, p *plan, jobs map[uin
 	}
 	if dropped := reused - p.response.GetReused(); dropped > 0 {
 		p.response.Changed += dropped
-		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf(lostOutputsReason, dropped))
+		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf(c.lostReason(), dropped))
 	}
 	return nil
 }

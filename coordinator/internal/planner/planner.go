@@ -135,6 +135,13 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 	now.outputs = &outputChecker{
 		engine: pl.engine, blobs: pl.maps.blobs, findLost: pl.findLost, mayBeFused: slices.ContainsFunc(jobs, hasTarget), isLost: map[string]bool{},
 	}
+	if now.outputs.table, err = readInventory(p.Spec); err != nil {
+		return nil, err
+	}
+	if out.response.GetSameWork() && !forSubmit {
+		now.outputs.joinedJob = out.response.GetLiveJobId()
+	}
+	warnOfRivalJob(out, p.Spec, jobs)
 	defer now.outputs.warnIfIncomplete(out)
 	defer noteLaterWriter(out, now, jobs)
 	if len(jobs) == 0 {
@@ -143,7 +150,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 		if n := points.DataOf(p.Spec).GetRecords(); now.byRecord || n == p.Size() {
 			out.response.Records = &volleyv1.RecordPlan{Total: n, NewRecords: n}
 		}
-		return out, nil
+		return out, countDroppedRows(ctx, pl.maps.blobs, out, now.outputs.table)
 	}
 	out.response.Reasons = append(out.response.Reasons, differences(p.Spec, jobs[0], now.byRecord)...)
 	out.response.NewInputs = jobs[0].verdict.NewInputs
@@ -167,6 +174,9 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, keepDone, fo
 		}
 	}
 	if err := pl.planMap(ctx, out, now, jobs); err != nil {
+		return nil, err
+	}
+	if err := countDroppedRows(ctx, pl.maps.blobs, out, now.outputs.table); err != nil {
 		return nil, err
 	}
 	noteChangedResources(out.response, p.Spec, jobs[0])
@@ -290,7 +300,8 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		j.Spec, j.adjusted = withOpened(spec, next)
 		j.adjusted, j.facts.Spec = j.adjusted || written, j.Spec
 	}
-	if jobs = judgeEarlierJobs(now, jobs, out); len(jobs) == 0 {
+	jobs = dropOtherWriter(out, now.Spec, judgeEarlierJobs(now, jobs, out))
+	if len(jobs) == 0 {
 		return nil, nil
 	}
 	out.response.PreviousJobId = request.FormatID(jobs[0].ID)
@@ -298,7 +309,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		j := jobs[i]
 		out.response.LiveJobId = request.FormatID(j.ID)
 		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && !j.verdict.MayYetDiffer && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
-			proto.Equal(j.Spec.GetResults(), now.Spec.GetResults()) && proto.Equal(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) &&
+			WriteSameTable(j.Spec, now.Spec) && proto.Equal(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) &&
 			!reuse.HasOtherPattern(now.Spec, j.Spec) && !reuse.AddsOutputs(now.Spec, j.Spec) &&
 			proto.Equal(submittedSpace(j.Spec), submittedSpace(now.Spec))
 	}

@@ -247,7 +247,9 @@ func (m *recordMatcher) takeDone(ctx context.Context, pair jobPair, j *earlierJo
 	wanted := m.todo.Clone()
 	wanted.Subtract(m.overwritten)
 	wanted.Subtract(m.failedLast)
-	wanted.Subtract(m.lostOutputs)
+	if m.now.outputs.table == nil { // else this job may have written the folder, and the newer one another
+		wanted.Subtract(m.lostOutputs)
+	}
 	// A result that a newer job has passed on must not count for a duplicate too.
 	// Finding those is costly, and needless if the job has nothing to give.
 	if m.done.Len() > 0 {
@@ -358,7 +360,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 	}{
 		{m.repeated, "inputs changed before %d of them had ended"},
 		{m.lostResult, splitResultsReason},
-		{m.lostOutputs, lostOutputsReason},
+		{m.lostOutputs, m.now.outputs.lostReason()},
 		{m.dropped, m.now.overwrittenReason()},
 	} {
 		if n := jobresults.Intersection(r.records, m.todo).Len(); n > 0 {

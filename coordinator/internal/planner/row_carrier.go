@@ -3,6 +3,7 @@
 package planner
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -37,6 +38,8 @@ type rowCarrier struct {
 	list    []*volleyv1.EarlierRows
 	// counts has for each element of list the number of its records.
 	counts []uint64
+	// hasReceipts: the tasks write the table.
+	hasReceipts bool
 }
 
 // addSource adds the rows of a source. With markAll its records are listed even if
@@ -115,7 +118,7 @@ func (c *rowCarrier) finishEarlierRows(ctx context.Context) ([]*volleyv1.Earlier
 		for move := range numbers.Moves() {
 			covered.Add(move.New())
 		}
-		if err := jobresults.EachEarlierRow(ctx, c.outputs.Blobs, e, numbers, func(entry rows.Entry) error {
+		if err := c.eachEntry(ctx, e, numbers, func(entry rows.Entry) error {
 			if open = rows.Append(open, entry); len(open) >= jobresults.PackSize {
 				return flush()
 			}
@@ -137,6 +140,19 @@ func (c *rowCarrier) finishEarlierRows(ctx context.Context) ([]*volleyv1.Earlier
 	return c.list, err
 }
 
+// eachEntry is jobresults.EachEarlierRow that leaves receipts as runs.
+func (c *rowCarrier) eachEntry(ctx context.Context, e *volleyv1.EarlierRows, numbers *sharding.Renumbering, f func(rows.Entry) error) (err error) {
+	if !c.hasReceipts {
+		return jobresults.EachEarlierRow(ctx, c.outputs.Blobs, e, numbers, f)
+	}
+	readErr := jobresults.EachReceipt(ctx, c.outputs.Blobs, []*volleyv1.EarlierRows{e}, nil, c.records, func(r jobresults.ReceiptRun) {
+		if err == nil {
+			err = f(rows.Entry{Record: r.FirstRecord, Text: r.AppendTo(nil)})
+		}
+	})
+	return cmp.Or(readErr, err)
+}
+
 // reuseRecords stores the layout and the rows that a map takes from earlier
 // jobs, and enters them in its spec. r may be nil.
 func reuseRecords(ctx context.Context, outputs *jobresults.OutputStore, op *journalv1.Submit, r *recordReuse) (err error) {
@@ -152,7 +168,7 @@ func reuseRecords(ctx context.Context, outputs *jobresults.OutputStore, op *jour
 			return err
 		}
 	}
-	carrier := &rowCarrier{outputs: outputs, records: max(data.GetRecords(), r.grownTo)}
+	carrier := &rowCarrier{outputs: outputs, records: max(data.GetRecords(), r.grownTo), hasReceipts: op.GetSpec().GetResults().GetWrittenByTasks()}
 	for _, source := range r.rows {
 		if err := carrier.addSource(ctx, source, op.GetKeptDone() && len(r.seeds) > 0); err != nil {
 			return err

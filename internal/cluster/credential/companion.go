@@ -21,6 +21,9 @@ var companionMethods = []string{
 	volleyv1.JobService_DescribeJobs_FullMethodName,
 	volleyv1.JobService_ListResults_FullMethodName,
 	volleyv1.JobService_SubmitJob_FullMethodName, // only to complete the job that it serves
+	volleyv1.PartService_FollowParts_FullMethodName,
+	volleyv1.PartService_ReleaseParts_FullMethodName, // only for the job that it serves
+	volleyv1.OutputService_ReadOutput_FullMethodName,
 	volleyv1.BlobService_FindMissingBlobs_FullMethodName,
 	volleyv1.BlobService_PutBlob_FullMethodName,
 	volleyv1.BlobService_GetBlob_FullMethodName,
