@@ -29,6 +29,10 @@ type getOptions struct {
 	list, restore bool
 }
 
+func (o getOptions) restoresTable(spec *volleyv1.JobSpec) bool {
+	return o.restore && !o.list && spec.GetResults().GetWrittenByTasks()
+}
+
 func newGetCommand(a *app) *cobra.Command {
 	var o getOptions
 	c := &cobra.Command{
@@ -61,7 +65,7 @@ A file with other content is replaced only with --to or --restore.
 	f.StringVar(&o.to, "to", "", "write into this `DIR`, or under an s3:// URL")
 	f.StringVar(&o.where, "where", "", "only the results for which this `expression` is true, as in volley results")
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
-	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to")
+	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to, and the table that its tasks wrote")
 	c.MarkFlagsMutuallyExclusive("to", "restore")
 	return c
 }
@@ -74,6 +78,11 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	selection, err := selectOutputs(ctx, a, s, args, o)
 	if err != nil {
 		return err
+	}
+	if spec := selection.Job.GetSpec(); o.restoresTable(spec) {
+		if err := restoreTable(ctx, a, s, selection.Job); err != nil || spec.GetOutputs().GetTo() == "" {
+			return err
+		}
 	}
 	job := selection.Job.GetJob()
 	selection.OnClash = clashWarner(a)
@@ -143,6 +152,10 @@ func selectOutputs(ctx context.Context, a *app, s *session, args []string, o get
 	case err != nil:
 	case job.GetFlow():
 		err = flowNeedsStep("get", selection.Job)
+	case o.restoresTable(selection.Job.GetSpec()):
+		if job.GetReadOnly() {
+			err = refusedf("--restore would write where another user has chosen: use `volley results %s --file FILE`", ref.ID)
+		}
 	case outputs == nil:
 		err = &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s keeps no files: name them under `outputs` in its job file", ref.ID)}
 	case ref.Child && o.best > 0:

@@ -33,10 +33,15 @@ func copyOutputs(ctx context.Context, a *app, s *session, job string, results []
 }
 
 // restoreOutputs completes the `to` of a job that this command has submitted: with the outputs of reused results,
-// and those that a node could not copy.
+// and those that a node could not copy. It does the same for the parts of its table.
 func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
 	if job.GetFlow() {
 		return restoreStepOutputs(ctx, a, s, job, spec)
+	}
+	if isTableLeftToClient(job) {
+		if err := publishTable(ctx, a, s, job, spec.GetResults().GetTo()); err != nil {
+			return err
+		}
 	}
 	to := spec.GetOutputs().GetTo()
 	if to == "" || !hasResults(job) {
@@ -58,7 +63,9 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 
 func restoreStepOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
 	steps := spec.GetFlow().GetSteps()
-	hasDestination := func(step *volleyv1.FlowStep) bool { return step.GetSpec().GetOutputs().GetTo() != "" }
+	hasDestination := func(step *volleyv1.FlowStep) bool {
+		return step.GetSpec().GetOutputs().GetTo() != "" || step.GetSpec().GetResults().GetWrittenByTasks()
+	}
 	if !slices.ContainsFunc(steps, hasDestination) {
 		return nil
 	}

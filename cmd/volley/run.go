@@ -540,6 +540,9 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 		}
 		said = append(said, render.Clean(reason))
 	}
+	if p.DroppedRows > 0 {
+		said = append(said, submit.DroppedRowsText(p.DroppedRows))
+	}
 	return strings.Join(said, "; ")
 }
 

@@ -93,6 +93,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 		}
 	}
 	warnOfMissingCopies(ctx, a, s, jobs)
+	err = publishAwaitedTables(ctx, a, s, jobs)
 	for _, j := range jobs {
 		err = errors.Join(err, jobExitError(j))
 	}

@@ -5,4 +5,6 @@
 //
 // The coordinator's state makes a hidden job for it (coordinator/state/companion.go). Its calls go through the worker
 // (package apirelay) and count as the owner's while its lease holds (auth.CompanionGate).
+//
+// A command stands in for a companion that cannot reach the folder of a table, with [PublishParts].
 package companion

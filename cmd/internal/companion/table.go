@@ -31,6 +31,9 @@ const rewritePauseFactor = 10
 
 // WriteTable is the Program for JobSpec.results.
 func WriteTable(ctx context.Context, t Task) error {
+	if t.Spec.GetResults().GetWrittenByTasks() {
+		return publishIfReachable(ctx, t)
+	}
 	ctx = remote.WithWaitForServer(ctx)
 	for {
 		if err := writeUntilColumnsChange(ctx, t); !errors.Is(err, tablefolder.ErrColumnsChanged) {

@@ -146,7 +146,11 @@ func Summary(w io.Writer, r Report) error {
 	if r.LosesFiles {
 		fmt.Fprintf(&b, "  %s tasks wrote files that are lost when their machines end: name them in `outputs` to keep them\n", r.Style.Yellow("warning:"))
 	}
-	if r.Table != nil && c.GetSucceeded() > 0 && j.CompanionError == "" {
+	hasTable := r.Table != nil && c.GetSucceeded() > 0
+	if r.Table.GetWrittenByTasks() {
+		hasTable = j.GetRecords().GetDone()+j.GetRecords().GetReused() > 0 && !j.HasUnpublishedParts
+	}
+	if hasTable && j.CompanionError == "" {
 		fmt.Fprintf(&b, "  table in %s/*.%s\n", render.Clean(r.Table.GetTo()), r.Table.GetFormat())
 	}
 	// The table of failures says more than the reason of the whole job.

@@ -101,8 +101,12 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	if err != nil {
 		return err
 	}
+	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), spec)
+	if err != nil {
+		return err
+	}
 	if m != nil {
-		for _, w := range warnings {
+		for _, w := range append(warnings, ofTable...) {
 			m.Warnings = append(m.Warnings, strings.TrimPrefix(w, warningPrefix))
 		}
 	}

@@ -50,6 +50,8 @@ type Job struct {
 	loadedAt time.Time
 	// runOnceNote says that the job's schedule is not created; empty for other jobs.
 	runOnceNote string
+	// hasJoined says that SubmitOrJoin has found a job that does the same work.
+	hasJoined bool
 }
 
 // Reuses reports whether results of earlier jobs count for this one.

@@ -81,7 +81,11 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 		if err != nil {
 			return warnings, err
 		}
-		warnings = slices.Concat(warnings, more, s.warnOfMistakes(ctx, j))
+		ofTables, err := openTables(ctx, s, j)
+		if err != nil {
+			return warnings, err
+		}
+		warnings = slices.Concat(warnings, more, ofTables, s.warnOfMistakes(ctx, j))
 	}
 	for _, part := range j.withSteps() {
 		more, err := s.prepareForNodes(ctx, part, j.options)
@@ -109,7 +113,7 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 		warnings = append(warnings, fmt.Sprintf("%s is not sent, so nodes need it at the same path: a map sends at most %s, and no files that need others beside them",
 			render.Clean(m.GetOver()), render.Bytes(dataset.MaxSentBytes)))
 	}
-	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && sandbox.PathToShow(to+"/part", "") != "" {
+	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && !j.Spec.GetResults().GetWrittenByTasks() && sandbox.PathToShow(to+"/part", "") != "" {
 		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
 	}
 	if j.LocalImage == nil || o.DryRun {
@@ -307,6 +311,14 @@ func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volle
 		}
 		defer release()
 	}
+	if j.hasJoined { // that job has added to the table
+		if err := s.withRetry(ctx, func() error {
+			_, err := openTables(ctx, s, j)
+			return err
+		}); err != nil {
+			return "", false, err
+		}
+	}
 	var plan *volleyv1.PlanJobResponse
 	if j.Reuses() {
 		if plan, err = s.Plan(ctx, j); err != nil {
@@ -317,6 +329,7 @@ func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volle
 		return "", false, err
 	}
 	if plan.GetSameWork() {
+		j.hasJoined = true
 		return plan.GetLiveJobId(), true, nil
 	}
 	if err := s.withRetry(ctx, func() error { return s.Client.UploadFiles(ctx, j.submission) }); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -36,6 +37,13 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 		key: "format", typ: "parquet | jsonl", def: "parquet", doc: "Of the parts. A folder whose name ends in `.jsonl` gets JSON lines.", example: "format: jsonl",
 		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
 			t.Format, _ = oneOf(d, n, path, false, partFormats, partFormats)
+		},
+	},
+	{
+		key: "writer", typ: "volley | tasks", def: "volley", example: "writer: volley",
+		doc: "With `tasks`, the tasks of a map write Parquet files, and no row passes through the coordinator: see docs/results.md.",
+		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
+			t.WrittenByTasks, _ = oneOf(d, n, path, false, []string{"volley", "tasks"}, []bool{false, true})
 		},
 	},
 }
@@ -81,5 +89,8 @@ func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
 		r.errorf(n, path, "the table is a folder of parts", "%s: %s is a file", path, clip(n.text, 200))
 	case over != "" && provenance.Ignores([]string{resolve(over)}, somePart):
 		r.errorf(n, path, "choose another folder", "%s: the next run would read the results as records of map.over", path)
+	}
+	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
+		r.errorf(root.get("results").get("writer"), "results.writer", "without `writer`, volley writes the rows that tasks report", "results.writer: %s", why)
 	}
 }

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/companion"
+	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// isTableLeftToClient reports whether the companion of an ended job could not reach the folder of its table.
+func isTableLeftToClient(job *volleyv1.Job) bool {
+	return job.GetHasUnpublishedParts() && job.GetCompanionError() == "" && client.Terminal(job.GetState()) && !job.GetReadOnly()
+}
+
+// publishTable makes the table of an ended job from the parts that its tasks have written, and notes that in job.
+func publishTable(ctx context.Context, a *app, s *session, job *volleyv1.Job, to string) error {
+	fmt.Fprintf(a.err, "fetching the table of job %s into %s\n", job.GetId(), render.Clean(to))
+	unlock := tablefolder.LockFolder(to)
+	defer unlock()
+	if err := companion.PublishParts(ctx, s.Client, job.GetId()); err != nil {
+		return fmt.Errorf("the table of results is incomplete: %w; `volley get %s --restore` tries again", err, job.GetId())
+	}
+	job.HasUnpublishedParts = false
+	return nil
+}
+
+// publishAwaitedTables publishes the tables that ended jobs have left to a client, if their folders are on this machine.
+func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) (err error) {
+	for _, job := range jobs {
+		if !isTableLeftToClient(job) {
+			continue
+		}
+		d, jobErr := s.Job(ctx, client.Ref{ID: job.GetId()})
+		me, userErr := certifiedUser(ctx, s)
+		if table := d.GetSpec().GetResults(); userErr == nil && isOwnJob(me, job) && tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
+			jobErr = publishTable(ctx, a, s, job, table.GetTo())
+		} else {
+			fmt.Fprintf(a.err, "warning: the nodes of job %s could not write its table: `volley get %[1]s --restore` does, on the machine with the folder\n", job.GetId())
+		}
+		err = errors.Join(err, jobErr)
+	}
+	return err
+}
+
+// restoreTable is `get --restore` for a job whose tasks write its table.
+func restoreTable(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
+	job, to := d.GetJob(), d.GetSpec().GetResults().GetTo()
+	switch {
+	case !client.Terminal(job.GetState()):
+		return refusedf("job %s has not ended: `volley wait %[1]s` writes its table then", job.GetId())
+	case job.GetRecords().GetDone()+job.GetRecords().GetReused() == 0:
+		return refusedf("job %s has no record that is done, so its table stays as it is", job.GetId())
+	}
+	if err := publishTable(ctx, a, s, job, to); err != nil {
+		return err
+	}
+	a.printf("table in %s/*.parquet\n", render.Clean(to))
+	return nil
+}
