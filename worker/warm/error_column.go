@@ -7,8 +7,18 @@ import "bytes"
 // errorColumn tells a row that only passes on its record's field "error", as in a table of log messages, from one
 // that says that the record failed. The zero value is ready to use.
 type errorColumn struct {
-	values map[uint64][]byte // of the records that were read and are not answered, by their offsets
+	values map[uint64][]byte // of the records that were handed out and are not answered, by their offsets
 	scan   scanner
+}
+
+// noteRecords is noteRecord for at least one successive item of text.
+func (c *errorColumn) noteRecords(items []item, text []byte) {
+	if !bytes.Contains(text[items[0].start:items[len(items)-1].end], []byte(`"error"`)) {
+		return
+	}
+	for _, it := range items {
+		c.noteRecord(it.offset, text[it.start+1:it.end])
+	}
 }
 
 // noteRecord keeps the field of a record, if it has one. To read the record again later could take a pass over a
@@ -32,4 +42,8 @@ func (c *errorColumn) isPassedOn(offset uint64, a *answer) bool {
 }
 
 // forget drops the field of a record that is answered.
-func (c *errorColumn) forget(offset uint64) { delete(c.values, offset) }
+func (c *errorColumn) forget(offset uint64) {
+	if len(c.values) > 0 { // saves a call for each record
+		delete(c.values, offset)
+	}
+}
