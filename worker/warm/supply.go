@@ -58,19 +58,25 @@ func (p *supply) readyBytes(n uint64) int {
 // read makes up to n more records ready, and stops when those have maxBytes. It changes nothing but p.
 func (p *supply) read(records Records, n uint64, maxBytes int) (failed []unreadable) {
 	p.dropTaken()
-	for end := len(p.text) + maxBytes; n > 0 && p.todo.count > 0 && len(p.text) < end && !p.queue.leaving.Load(); {
-		offset := p.todo.popRun(1).First
-		text, err := records.AppendRecord(append(p.text, ','), offset)
-		if err == nil {
-			p.ready, p.text = append(p.ready, item{offset, len(p.text), len(text)}), text
-			n--
-			continue
+	ready, text, leaving := p.ready, p.text, &p.queue.leaving
+	for end := len(text) + maxBytes; n > 0 && p.todo.count > 0 && len(text) < end && !leaving.Load(); {
+		run := p.todo.runs[0]
+		offset := run.First
+		for ; offset < run.End() && n > 0 && len(text) < end && !leaving.Load(); offset++ {
+			longer, err := records.AppendRecord(append(text, ','), offset)
+			if err == nil {
+				ready, text = append(ready, item{offset, len(text), len(longer)}), longer
+				n--
+				continue
+			}
+			failed = append(failed, unreadable{offset, err})
+			if !failed[len(failed)-1].failsAlone() {
+				n = 0
+			}
 		}
-		failed = append(failed, unreadable{offset, err})
-		if !failed[len(failed)-1].failsAlone() {
-			break
-		}
+		p.todo.popRun(offset - run.First)
 	}
+	p.ready, p.text = ready, text
 	return failed
 }
 
