@@ -29,6 +29,9 @@ func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: data.files, objects: t.Objects, stopped: t.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
 	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3(), &t.job.warmHistory.hasWorked
+	if m.reader.HasPieces() {
+		queue.Pieces = source
+	}
 	if writesParts(t.Spec) {
 		queue.Parts = source
 	}
@@ -62,6 +65,18 @@ func (w *warmRecords) appendFile(dst []byte, record uint64) ([]byte, error) {
 	}
 	w.hadNonUTF8Name = w.hadNonUTF8Name || hasNonUTF8Name(file)
 	return appendFileRecord(dst, file), nil
+}
+
+func (w *warmRecords) AppendPieces(dst []byte, offsets sharding.Run) (_ []byte, err error) {
+	for i, run := range w.Records([]sharding.Run{offsets}) {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		if dst, err = w.reader.AppendPieces(dst, run); err != nil {
+			return dst, err
+		}
+	}
+	return dst, nil
 }
 
 func (w *warmRecords) Release(offsets sharding.Run) {
