@@ -520,6 +520,7 @@ func (a *Agent) Deliver(ctx context.Context) error {
 // tasks reports whether supervised tasks (see Config.Apart) are running or were about to start. In that
 // case call Detach next, instead of ending the context of Run.
 func (a *Agent) Leave(ctx context.Context, all bool, wait func()) (tasks bool, err error) {
+	a.permits.client.ReturnPrefetched()
 	ready := func() bool {
 		if a.sched.busyUnsupervised() > 0 || a.sched.hasUnstartedUnsupervised() || all && (a.sched.busy > 0 || a.core.Unstarted() > 0) {
 			return false

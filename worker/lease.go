@@ -211,7 +211,7 @@ func (l *lease) closePermitQueue() {
 	g.timer.Stop()
 	g.cancel()
 	for _, p := range g.granted {
-		p.Release()
+		p.Refund()
 	}
 	g.granted = nil
 }

@@ -166,7 +166,7 @@ func (pm *permits) awaitPermit(l *lease, g *permitQueue, r limit.Request) {
 		return
 	}
 	if l.permitQueue != g {
-		p.Release()
+		p.Refund()
 		return
 	}
 	g.granted = append(g.granted, p)
@@ -185,7 +185,7 @@ func (pm *permits) awaitPermit(l *lease, g *permitQueue, r limit.Request) {
 	pm.mu.Lock()
 	if i := slices.Index(g.granted, p); i >= 0 {
 		g.granted = slices.Delete(g.granted, i, i+1)
-		p.Release()
+		p.Refund()
 	}
 }
 

@@ -14,7 +14,7 @@
 //
 // If a permit cost less than estimated, the difference can be granted again,
 // provided that the remote service counts actual use. Such a credit only frees
-// future capacity.
+// future capacity. A permit that was not used at all is always credited.
 //
 // A permit can also cost more than estimated, or have no estimate. The
 // difference is charged afterwards, and no permit of any cost is granted while

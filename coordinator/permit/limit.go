@@ -503,9 +503,13 @@ func (l *limit) credit(now clock.Moment, c *volleyv1.Credit) {
 	if l.spec.GetShadow() {
 		return // not all of its permits were counted
 	}
+	at := clock.Moment(c.GetAt())
+	if at > now && (!c.GetGuessed() || at > l.lastPermitAt) {
+		return // only a whole permit can come back before its time
+	}
 	for _, r := range l.rates {
-		if r.dimension == c.GetDimension() && r.dimension != requests && (l.spec.GetCredit() || c.GetGuessed() || r.budget != nil) {
-			r.credit(now, clock.Moment(c.GetAt()), c.GetAmount())
+		if r.dimension == c.GetDimension() && (c.GetGuessed() || r.dimension != requests && (l.spec.GetCredit() || r.budget != nil)) {
+			r.credit(now, at, c.GetAmount(), at == l.lastPermitAt)
 		}
 	}
 }
@@ -808,7 +812,7 @@ func (l *limit) tallyGrant(c *clientStats, u *limitUse, user string, job uint64,
 	l.tally.markChanged(c.today)
 }
 
-// tallySignal counts the corrections of estimated costs.
+// tallySignal counts the corrections of estimated costs, and takes unused permits off.
 func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
 	u := l.tally.usageOf(usageKey{user, s.GetJob()})
 	counts := func(dimension string) bool {
@@ -822,6 +826,10 @@ func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
 	for _, c := range s.GetLess() {
 		if counts(c.GetDimension()) {
 			u.add(c.GetDimension(), -int64(min(c.GetAmount(), 1<<62)))
+		} else if c.GetDimension() == requests && c.GetGuessed() {
+			unused := min(u.permits, c.GetAmount())
+			u.permits -= unused
+			l.tally.totals.Granted -= min(l.tally.totals.Granted, unused)
 		}
 	}
 	l.tally.markChanged(u)

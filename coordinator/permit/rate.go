@@ -323,10 +323,10 @@ func (r *rate) deductAllowance(at clock.Moment, amount uint64) {
 }
 
 // credit takes back part of what was counted for a permit that was valid from `at` on. The
-// allowance does not grow; the next ledger reflects the credit.
-func (r *rate) credit(now, at clock.Moment, amount uint64) {
+// allowance does not grow; the next ledger reflects the credit. isLast: no later permit was granted.
+func (r *rate) credit(now, at clock.Moment, amount uint64, isLast bool) {
 	switch {
-	case r.countedSince == 0 || at < r.countedSince || at > now:
+	case r.countedSince == 0 || at < r.countedSince:
 		return
 	case r.budget != nil:
 		r.budget.spent -= min(r.budget.spent, amount)
@@ -336,7 +336,12 @@ func (r *rate) credit(now, at clock.Moment, amount uint64) {
 	}
 	r.settleBookings(now)
 	amount = r.used.credit(at, amount)
-	r.nextEvenSlot = max(r.nextEvenSlot-clock.Moment(r.timeFor(amount)), 0)
+	switch {
+	case r.dimension != requests, r.burst > 1 && (isLast || r.burst == r.amount):
+		r.nextEvenSlot = max(r.nextEvenSlot-clock.Moment(r.timeFor(amount)), 0)
+	case isLast: // spacing alone keeps this rate, so a gap before another permit stays a gap
+		r.nextEvenSlot = min(r.nextEvenSlot, at)
+	}
 }
 
 // expectedUse returns how much to reserve until end. For a calendar budget it

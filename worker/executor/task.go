@@ -346,7 +346,10 @@ func (t *Task) AwaitPermit() error {
 	// ErrClosed: the agent is detaching, and no process has been started for this task.
 	t.PermitMissed = errors.Is(err, limit.ErrLate) || errors.Is(err, limit.ErrClosed)
 	if ctx.Err() != nil {
-		return ErrStoppedBeforeStart
+		err = ErrStoppedBeforeStart
+	}
+	if err != nil {
+		p.Refund()
 	}
 	return err
 }

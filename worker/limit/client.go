@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -51,6 +52,10 @@ type Client struct {
 	sweepAt int // idle kinds are removed when there are this many
 	dirty   []*requestKind
 	waiters map[*waiter]struct{} // with or without a permit
+	// stocked are the kinds that may have unassigned permits, which are refunded when they expire.
+	stocked map[*requestKind]struct{}
+	// withdrawn are the cancelled wants for which permits may still arrive. Their sent is that of the cancellation.
+	withdrawn map[uint64]*want
 
 	wants        map[uint64]*want
 	lastWantID   uint64
@@ -77,6 +82,7 @@ func newClient(notify func(), now func() clock.Moment) *Client {
 	c := &Client{
 		notify: notify, now: now, newStream: true,
 		kinds: make(map[string]*requestKind), wants: make(map[uint64]*want), waiters: make(map[*waiter]struct{}),
+		stocked: make(map[*requestKind]struct{}), withdrawn: make(map[uint64]*want),
 	}
 	c.timer = time.AfterFunc(time.Hour, c.tick)
 	c.timer.Stop()
@@ -225,7 +231,7 @@ func (c *Client) awaitPermit(ctx context.Context, w *waiter, lead time.Duration)
 // requeueFirst puts a waiter whose permit has expired back at the head of the queue.
 func (c *Client) requeueFirst(w *waiter, now clock.Moment) {
 	k := w.kind
-	c.releaseSlot(w.block.slot)
+	c.discardPermits(k, &w.block)
 	w.hasPermit = false
 	k.assigned--
 	k.queue = slices.Insert(k.queue, 0, w)
@@ -283,12 +289,41 @@ func (c *Client) assignPermits(k *requestKind, now clock.Moment) {
 	}
 	if k.form == formSlotted {
 		// Release unassigned slots: other workers may be waiting for them.
-		for i := range k.blocks {
-			c.releaseSlot(k.blocks[i].slot)
-		}
-		k.blocks = nil
+		c.discardUnassigned(k)
+	}
+	if len(k.blocks) > 0 {
+		c.stocked[k] = struct{}{}
 	}
 	c.markDirtyIfNeeded(k, now)
+}
+
+// discardPermits gives up permits that nobody has used or can use any more, and has their costs refunded.
+func (c *Client) discardPermits(k *requestKind, b *permitBlock) {
+	c.releaseSlot(b.slot)
+	if b.epoch != c.clock.epoch { // all permits of an earlier coordinator count as used
+		return
+	}
+	for _, l := range k.limits {
+		c.queueSignal(newRefund(l, k.job, b))
+	}
+}
+
+func (c *Client) discardUnassigned(k *requestKind) {
+	for i := range k.blocks {
+		c.discardPermits(k, &k.blocks[i])
+	}
+	k.blocks = nil
+}
+
+// ReturnPrefetched gives back the permits that nobody waits for. Call it while the last messages can still be sent.
+func (c *Client) ReturnPrefetched() {
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	for _, k := range c.kinds {
+		k.rate = 0
+		c.discardUnassigned(k)
+		c.markDirtyIfNeeded(k, c.now())
+	}
 }
 
 func (c *Client) givePermit(w *waiter, b *permitBlock) {
@@ -324,12 +359,16 @@ func (c *Client) popPermit(k *requestKind, now clock.Moment) (b permitBlock, ok 
 func (c *Client) dropExpiredPermits(k *requestKind, now clock.Moment) {
 	for i := 0; i < len(k.blocks); {
 		b := &k.blocks[i]
+		expired := *b
 		for ; b.count > 0; b.count-- {
 			if _, ch := c.clock.timeUntil(b, now); ch != timingLate {
 				break
 			}
-			c.releaseSlot(b.slot)
 			b.at += b.every
+		}
+		expired.count -= b.count
+		if expired.count > 0 {
+			c.discardPermits(k, &expired)
 		}
 		if b.count > 0 {
 			i++
@@ -406,6 +445,7 @@ func (c *Client) updateWants(list []*volleyv1.PermitWant, k *requestKind, now cl
 		n += w.remaining
 		c.removeWant(w)
 		c.cancelled = append(c.cancelled, w.id)
+		w.sent, c.withdrawn[w.id] = now, w
 		list = slices.DeleteFunc(list, func(m *volleyv1.PermitWant) bool { return m.GetId() == w.id })
 	}
 	for n > 0 {
@@ -474,6 +514,7 @@ func (c *Client) Handle(m *volleyv1.PermitResponse) {
 	for _, b := range m.GetBlocks() {
 		c.receiveBlock(b, now)
 	}
+	maps.DeleteFunc(c.withdrawn, func(_ uint64, w *want) bool { return w.sent <= c.lastAnswered })
 	for _, r := range m.GetRefused() {
 		if w := c.wants[r.GetId()]; w != nil {
 			c.refuseWaiters(w, r)
@@ -489,6 +530,9 @@ func (c *Client) Handle(m *volleyv1.PermitResponse) {
 func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 	w := c.wants[m.GetId()]
 	if w == nil {
+		if withdrawn := c.withdrawn[m.GetId()]; withdrawn != nil {
+			c.discardPermits(withdrawn.kind, &permitBlock{at: m.GetAt(), count: int(m.GetCount()), epoch: c.clock.epoch})
+		}
 		if len(m.GetTokens()) > 0 {
 			// The want was cancelled while its slot was in flight. Cancel it again to free the slot.
 			c.cancelled = append(c.cancelled, m.GetId())
@@ -519,7 +563,7 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 		k.requested -= b.count
 	}
 	for c.clock.known && b.count > 0 && c.clock.toLocal(b.at) < k.heldUntil {
-		c.releaseSlot(b.slot)
+		c.discardPermits(k, &permitBlock{at: b.at, count: 1, epoch: b.epoch, slot: b.slot})
 		b.at += b.every
 		b.count--
 	}
@@ -579,7 +623,7 @@ func (c *Client) Signal(limit string, s Signal) {
 		x.answers = a
 	}
 	// A permit of an earlier coordinator cannot be credited, and counts as used.
-	if p, ok := s.Permit.(*Reservation); ok && p.block.epoch == c.clock.epoch {
+	if p, ok := s.Permit.(*Reservation); ok && p.block.epoch == c.clock.epoch && !p.refunded.Load() {
 		for _, l := range s.Less {
 			x.less = append(x.less, &volleyv1.Credit{Dimension: l.GetDimension(), Amount: l.GetAmount(), At: p.block.at, Guessed: s.Guess})
 		}
@@ -607,14 +651,11 @@ func (c *Client) dropPermitsForHold(limit, key string, now clock.Moment, d time.
 			continue
 		}
 		k.heldUntil = max(k.heldUntil, now.Add(d))
-		for i := range k.blocks {
-			c.releaseSlot(k.blocks[i].slot)
-		}
-		k.blocks = nil
+		c.discardUnassigned(k)
 	}
 	for w := range c.waiters {
 		if w.hasPermit && w.kind.usesLimit(limit, key) {
-			w.block.epoch = c.clock.epoch - 1 // makes the permit count as expired
+			w.block.isVoid = true
 			w.wake()
 		}
 	}
@@ -733,7 +774,7 @@ func (c *Client) wakeSender() {
 
 // unlockAndNotify unlocks mu, and then calls notify if wakeSender has asked for it.
 func (c *Client) unlockAndNotify() {
-	if c.wakeAt == 0 && c.needsHeartbeat() {
+	if c.wakeAt == 0 && (c.needsHeartbeat() || !c.closed && len(c.stocked) > 0) {
 		c.scheduleTick(c.now(), slotCheckEvery)
 	}
 	call := c.notifyOnUnlock
@@ -765,6 +806,12 @@ func (c *Client) tick() {
 	}
 	now := c.now()
 	c.expireSlots(now)
+	for k := range c.stocked {
+		c.dropExpiredPermits(k, now)
+		if len(k.blocks) == 0 {
+			delete(c.stocked, k)
+		}
+	}
 	if c.needsHeartbeat() && now.Sub(c.lastSent) >= heartbeatEvery {
 		c.wakeSender()
 	}

@@ -61,7 +61,7 @@ const (
 // timeUntil returns how long it is until b's first permit begins. With timingUnsure it returns for how
 // long a better mapping could still help.
 func (c *clockMapping) timeUntil(b *permitBlock, now clock.Moment) (time.Duration, timing) {
-	if b.epoch != c.epoch || b.slot.isLost() {
+	if b.epoch != c.epoch || b.isVoid || b.slot.isLost() {
 		return 0, timingLate
 	}
 	if !c.known {

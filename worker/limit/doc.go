@@ -28,7 +28,7 @@
 //
 // NextRequest has a message at once when permits are wanted or a slot was released, but at most every 2
 // ms; every 0.8 s while permits are wanted or slots are held; and otherwise none. When equal requests
-// arrive more than 20 times a second, permits for the next 100 ms are prefetched, and dropped if they
+// arrive more than 20 times a second, permits for the next 100 ms are prefetched, and refunded if they
 // expire unused. Taking a prefetched permit takes microseconds.
 //
 // # Slots

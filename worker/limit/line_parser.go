@@ -26,10 +26,11 @@ type lineRequest struct {
 
 // permitReport is what a task reports of the use of a permit.
 type permitReport struct {
-	permit uint64 // 0: none is named
-	limit  string // empty: those of the permit
-	signal Signal
-	used   []*volleyv1.Cost // the actual cost of the permit; nil: not reported
+	permit   uint64 // 0: none is named
+	limit    string // empty: those of the permit
+	signal   Signal
+	used     []*volleyv1.Cost // the actual cost of the permit; nil: not reported
+	isUnused bool             // nothing was done under the permit
 }
 
 const (
@@ -207,6 +208,12 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 		if r.permit, err = parsePermit(v); err != nil {
 			return nil, err
 		}
+	}
+	if string(keys["unused"]) == "true" { // a number is a cost
+		if r.permit == 0 || len(keys) > 2 {
+			return nil, errors.New(`"unused" goes with a permit and nothing else, as in {"permit": 7, "unused": true}`)
+		}
+		return &permitReport{permit: r.permit, isUnused: true}, nil
 	}
 	if v, ok := keys["limit"]; ok && json.Unmarshal(v, &r.limit) != nil {
 		return nil, fmt.Errorf("limit: %s is not a string", clip(v))

@@ -129,7 +129,7 @@ func (s *LineServer) sendPermit(p Permit, req lineRequest) {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
-		p.Release()
+		refundPermit(p)
 		return
 	}
 	s.lastPermit++
@@ -192,9 +192,9 @@ func (s *LineServer) report(r *permitReport) error {
 	}
 	s.mu.Lock()
 	g := s.permits[r.permit]
-	again := g != nil && g.costReported && r.used != nil
+	again := g != nil && g.costReported && (r.used != nil || r.isUnused)
 	refund := g != nil && !g.costReported && r.used == nil && r.signal.Refused // a refused request costs nothing
-	if g != nil && (r.used != nil || refund) {
+	if g != nil && (r.used != nil || refund || r.isUnused) {
 		g.costReported = true
 	}
 	s.mu.Unlock()
@@ -203,6 +203,10 @@ func (s *LineServer) report(r *permitReport) error {
 		return fmt.Errorf("report: this connection has no permit %d, or it ended too long ago: name the limit", r.permit)
 	case again:
 		return fmt.Errorf("report: the usage of permit %d was already reported", r.permit)
+	case r.isUnused:
+		refundPermit(g.original)
+		s.endPermit(r.permit)
+		return nil
 	}
 	for _, u := range g.uses {
 		signal := r.signal

@@ -32,6 +32,7 @@ type permitBlock struct {
 	count         int
 	slot          *slot // nil: none. With one, count is 1
 	wantsLatency  bool  // see Reservation.WantsLatency
+	isVoid        bool  // a hold has ended it before its time
 }
 
 // permitForm is whether permits come with slots.
@@ -108,9 +109,9 @@ func bit(set bool) byte {
 	return 0
 }
 
-// isIdle says whether the kind may be forgotten. Unused prefetched permits are lost with it.
+// isIdle says whether the kind may be forgotten.
 func (k *requestKind) isIdle() bool {
-	return len(k.queue) == 0 && k.assigned == 0 && len(k.wants) == 0 && !k.dirty
+	return len(k.queue) == 0 && k.assigned == 0 && len(k.wants) == 0 && len(k.blocks) == 0 && !k.dirty
 }
 
 // usesLimit reports whether it is under a limit, with the key if there is one.

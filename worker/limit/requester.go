@@ -49,7 +49,7 @@ func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 			}
 			err = ErrLate
 		}
-		p.Release()
+		refundPermit(p)
 		if !errors.Is(err, ErrLate) {
 			return nil, err
 		}

@@ -19,6 +19,7 @@ type Reservation struct {
 	end      clock.Moment
 	used     atomic.Bool
 	released atomic.Bool
+	refunded atomic.Bool
 	// onRelease is called when its slot is released; nil: nothing is. The pointer keeps the type comparable.
 	onRelease *func()
 }
@@ -104,6 +105,30 @@ func (p *Reservation) Release() {
 	p.client.mu.Lock()
 	defer p.client.unlockAndNotify()
 	p.client.releaseSlot(p.block.slot)
+}
+
+// Refund is Release for a permit under which nothing was done, even if Use was called. Its costs are taken back, once.
+func (p *Reservation) Refund() {
+	defer p.Release()
+	if p.refunded.Swap(true) || p.kind == nil { // an adopted permit has no kind
+		return
+	}
+	p.used.Store(true) // Use fails from now on
+	p.client.mu.Lock()
+	defer p.client.unlockAndNotify()
+	if s := p.block.slot; s != nil {
+		s.used = false
+	}
+	p.client.discardPermits(p.kind, &p.block)
+}
+
+// refundPermit is Reservation.Refund for any Permit. Others can only be released.
+func refundPermit(p Permit) {
+	if r, ok := p.(*Reservation); ok {
+		r.Refund()
+	} else {
+		p.Release()
+	}
 }
 
 // HeldSlot describes the permit's slot for Client.Adopt. Its Tokens are nil if there is none.

@@ -33,6 +33,15 @@ type pendingSignal struct {
 	answers, errors latencySum
 }
 
+// newRefund returns the signal for unused permits under one limit. All are dated like the first, which errs on the safe side.
+func newRefund(l *volleyv1.LimitUse, job uint64, b *permitBlock) *pendingSignal {
+	less := []*volleyv1.Credit{{Dimension: "requests", Amount: uint64(b.count), At: b.at, Guessed: true}}
+	for _, cost := range l.GetCosts() {
+		less = append(less, &volleyv1.Credit{Dimension: cost.GetDimension(), Amount: cost.GetAmount() * uint64(b.count), At: b.at, Guessed: true})
+	}
+	return &pendingSignal{limit: l.GetName(), key: l.GetKey(), job: job, less: less}
+}
+
 // latencySum counts answers, and sums up their times to the first byte.
 type latencySum struct {
 	n    uint32

@@ -85,6 +85,7 @@ func runStream(ctx context.Context, c *Client, open func(context.Context) (Strea
 		case err := <-ended:
 			return err
 		case <-ctx.Done():
+			c.ReturnPrefetched()
 			if s.Send(c.finalRequest()) == nil && s.CloseSend() == nil {
 				select {
 				case <-ended: //nolint:errcheck // the stream ends as requested

@@ -81,9 +81,11 @@ func (c *upstreamCall) usePermit() error {
 			if !errors.Is(err, ErrLate) {
 				return err
 			}
+			refundPermit(c.permit)
+		} else {
+			c.permit.Release()
 		}
 		again = false
-		c.permit.Release()
 		p, err := c.takePermit()
 		if err != nil {
 			return err
@@ -105,6 +107,10 @@ func (c *upstreamCall) cancelWhenLost(lost <-chan struct{}) {
 
 func (c *upstreamCall) end() {
 	c.cancel(nil)
+	if !c.used && c.route.key == "" { // there was no connection; a crawled site is spared even attempts
+		refundPermit(c.permit)
+		return
+	}
 	c.permit.Release()
 }
 
