@@ -164,7 +164,7 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	if n := c.Pending - j.CountPostponed(nil); n > 0 {
 		r.Reason += fmt.Sprintf(", %d %s for other tasks", n, verb(n, "waits", "wait"))
 	}
-	if c.Runnable == 0 || h.TasksWait && j.WaitsForPermits() || h.Requests != nil && h.Requests.Long { // more room would not help
+	if c.Runnable == 0 || h.TasksWait && j.WaitsForPermits() || h.Requests != nil && (h.Requests.Long || j.ConcurrencyLeft() == 0) { // more room would not help
 		return
 	}
 	var rest volleyv1.ExplainJobResponse

@@ -396,6 +396,11 @@ func explainTaskWaits(job *volleyv1.Job, now time.Time) *volleyv1.ExplainJobResp
 // isForSite reports whether a wait is for one key of a limit, of which explainTaskWaits says all.
 func isForSite(w *volleyv1.Wait) bool { return w.GetKey() != "" }
 
+// isOwnConcurrency reports whether tasks wait only because their job has asked for that, which is no stall.
+func isOwnConcurrency(e *volleyv1.ExplainJobResponse) bool {
+	return strings.HasPrefix(e.GetRemedy(), "raise `concurrency`")
+}
+
 // checkLimitStall asks whether running tasks are held up by a limit: a budget that is spent until
 // midnight makes any estimate wrong.
 func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now time.Time) {
@@ -405,7 +410,7 @@ func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now t
 	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	f.stall.explanation = nil
-	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) {
+	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) && !isOwnConcurrency(e) {
 		f.stall.explanation, f.stall.every = e, stallCheckAfter
 	}
 }
