@@ -154,6 +154,10 @@ func (r *readsJudge) compareExtraFiles(v *Verdict) {
 		if !isExtra(cmp.Or(is, was)) || bytes.Equal(is.GetDigest(), was.GetDigest()) || r.isJudgedElsewhere(name) || r.job.hasInput(name) {
 			continue
 		}
+		// Unless the program has used the file before any record named it.
+		if was.GetOfRecord() || is.GetOfRecord() && !r.hasUse(name, reads.Read|reads.Missed) {
+			continue
+		}
 		what := "changed"
 		if is == nil {
 			what = "is no longer an input"

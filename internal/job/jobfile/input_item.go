@@ -48,6 +48,8 @@ type inputItem struct {
 	isOutput func(file string) bool
 	// incidental: see InputFile.Incidental.
 	incidental bool
+	// ofRecord: it is an input only because a record names it.
+	ofRecord bool
 }
 
 // declaredPrefix begins the reason of the items that `inputs` names.

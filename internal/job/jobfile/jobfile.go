@@ -74,6 +74,9 @@ type Options struct {
 	environ []string
 	// SendData copies the local data of a map, up to dataset.MaxSentBytes, for nodes that do not see it.
 	SendData bool
+	// RecordFiles are files and folders that records of the map name, and that their identities cover already.
+	// Tasks get the relative ones.
+	RecordFiles []string
 	// Remote says that the job is submitted to a remote coordinator, whose
 	// workers have neither the PATH nor the files of this process.
 	Remote bool

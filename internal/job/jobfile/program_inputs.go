@@ -29,6 +29,8 @@ type programInputs struct {
 	spec    *volleyv1.JobSpec
 	data    *mapData // nil unless the job is a map
 
+	recordFiles recordFiles
+
 	// logs have what the programs were seen to read and write.
 	logs []*project.AccessLog
 	// inferredBytes is the size of the copied files that no program names
@@ -55,7 +57,7 @@ func (pi *programInputs) addAll(ctx context.Context, root *node) error {
 		}
 	}
 	warnOfNamedFiles(ctx, pi.inputs, pi.data, pi.spec.GetSpace().GetMap(), root)
-	return nil
+	return addRecordFiles(ctx, pi, root)
 }
 
 // addProgram handles one mapping with command or run: the job, or a node group

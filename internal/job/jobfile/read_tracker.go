@@ -54,6 +54,9 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 		it, in := t.inputs.items[file.Path], spec.Inputs[i]
 		if !provenance.Ignores(pinned, it.abs) {
 			in.Role = t.roleOf(it)
+			if it.ofRecord && !in.GetDirectory() {
+				in.Role, in.OfRecord = volleyv1.InputRole_INPUT_ROLE_EXTRA, true
+			}
 			if it.kind == packageEnvironment || it.kind == watchedDirectory && !it.incidental {
 				tracking.Packages = append(tracking.Packages, rememberFact(t.o.cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
 					return listPackages(sharding.InputName(in), it)
@@ -93,7 +96,7 @@ func (t *readTracker) addExtraFiles(ctx context.Context) {
 		if err := d.digest(ctx, it); err != nil || it.input.GetExternal() != "" {
 			continue // it is unreadable, or being written
 		}
-		it.input.Role = volleyv1.InputRole_INPUT_ROLE_EXTRA
+		it.input.Role, it.input.OfRecord = volleyv1.InputRole_INPUT_ROLE_EXTRA, t.recordFiles.covers(it.abs)
 		t.job.Spec.Inputs = append(t.job.Spec.Inputs, it.input)
 		t.job.Inputs = append(t.job.Inputs, InputFile{Path: it.abs, Name: it.name, Why: it.why, Incidental: true})
 	}
@@ -117,7 +120,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 	}
 	for _, name := range t.options.UsedInPlace {
 		abs := provenance.AbsolutePath(spec, name)
-		if hasParentIn(covered, name) || provenance.Ignores(globs, name) || t.neverCounts(abs) {
+		if hasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs) || t.neverCounts(abs) {
 			continue
 		}
 		state := &volleyv1.PathState{Path: name, Stamp: reads.NoFile}

@@ -229,7 +229,7 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	isFolder := it.kind == externalDirectory || it.kind == watchedDirectory && it.incidental
-	if !isFolder && (it.input.GetDirectory() || it.input.GetArchive()) {
+	if it.ofRecord || !isFolder && (it.input.GetDirectory() || it.input.GetArchive()) {
 		return
 	}
 	name := sharding.InputName(it.input)
