@@ -14,6 +14,7 @@
 //	  images-lock    held by volley image while no worker runs
 //	  pools/         a lock for each pool, shared by the commands that want its machines
 //	  pools-lock     held while those are examined
+//	  runs/          a lock for each job that ends with a Python script
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //

@@ -160,6 +160,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	}
 	o.from.Pool, r.options.from.Pool = target.GetName(), target.GetName()
 	o.from.SendData = target != nil && !pools.SharesFiles(target.GetProvider())
+	if a.script != nil {
+		o.from.RecordFiles = a.script.recordFiles
+	}
 	l, err := loadJob(ctx, a, &o.from)
 	if o.from.Stdin != "" {
 		defer os.Remove(o.from.Stdin) // best effort
@@ -200,9 +203,14 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	// Other jobs of one name may be unrelated. A script runs many side by side, and abandons none when it is killed.
-	if !o.from.DryRun && o.from.isFile() && a.script == nil {
+	scripts := newScriptRuns(a, o.from.StateDir, l.Spec)
+	defer scripts.releaseJob(&err)
+	if !o.from.DryRun {
 		first.before = func(ctx context.Context, c *client.Client) error {
+			scripts.terminateAbandoned(ctx, c, "")
+			if !o.from.isFile() || a.script != nil { // other jobs of one name may be unrelated
+				return nil
+			}
 			return r.terminateAbandonedRun(ctx, c, l.Spec)
 		}
 	}
@@ -240,6 +248,14 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 			a.signals.warnJobStillRunning()
 		}
 	}()
+	// Other jobs that still run are followed, but the records of a function are in another file each time.
+	isFunctionMap := a.script != nil && a.script.mapsFunction
+	if !o.from.DryRun && (isFunctionMap || l.Spec.GetResults().GetWrittenByTasks()) {
+		_ = submitter.Retry(ctx, func() error { // the submit reports a lasting error
+			scripts.terminateAbandoned(ctx, r.session.Client, l.Spec.GetName())
+			return awaitStoppingRuns(ctx, r.session.Client, l.Spec.GetName())
+		})
+	}
 	if err := submitter.Retry(ctx, func() error { return prepareJob(ctx, a, submitter, l) }); err != nil {
 		return err
 	}
@@ -250,6 +266,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		id, err := r.submitOrJoin(ctx, submitter)
 		if err != nil || o.from.DryRun {
 			return err
+		}
+		if a.script != nil && id == r.ownJobID {
+			_ = submitter.Retry(ctx, func() error { return scripts.holdJob(ctx, r.session.Client, id) }) // the job runs all the same
 		}
 		if resubmit, err := r.followToEnd(ctx, id); !resubmit {
 			return err
@@ -374,6 +393,9 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	}
 	r.fetchCompletedSpec(ctx, id)
 	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
+	if r.script != nil {
+		r.script.sendOwnFailure(job, restoreErr)
+	}
 	ctx = context.WithoutCancel(ctx)
 	// The steps of a flow are read from the coordinator, whose process may have ended with the flow.
 	printErr := r.session.retryOnRejoin(ctx, sessionOptions{}, func() error { return r.printResult(ctx, job) })
@@ -450,6 +472,9 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		fmt.Fprintln(r.messages, planText(p, progress.Noun(l.Spec)))
 	}
 	printPlanHints(r.messages, l, p)
+	if r.script != nil {
+		r.script.warnOfDoubleWork(p)
+	}
 	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, l.Spec, p.GetPreviousJobId()) {
 		fmt.Fprintf(r.messages, "%s job %s: %s\n", r.style(r.messages).Yellow("warning:"), p.GetPreviousJobId(), why.NeverCommitted)
 	}

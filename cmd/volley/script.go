@@ -4,8 +4,10 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -27,7 +29,8 @@ var scriptOperations = map[string]func(ctx context.Context, a *app, args []strin
 	"describe":        describeForScript,
 	"describe-target": describeTargetForScript,
 	"run-sweep":       functionRun{}.run,
-	"run-map":         functionRun{sendsRows: true}.run,
+	"run-map":         functionRun{isMap: true, sendsRows: true}.run,
+	"run-batches":     functionRun{isMap: true}.run,
 	"run-calls":       functionRun{sendsOutput: true}.run,
 }
 
@@ -36,17 +39,39 @@ type scriptLink struct {
 	*script.Link
 	// onFollow, unless nil, is called for each connection over which a job is followed, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
+	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
+	mapsFunction bool
+	recordFiles  []string
 }
 
-// sendFinished tells that all rows are sent and all outputs restored. A script shows no summary, so it is first told
-// of files that nothing keeps.
-func (l *scriptLink) sendFinished(r *progress.Report) {
-	where := "in " + render.Clean(r.Files)
-	if r.LosesFiles {
-		where = "that are lost when their machines end"
+// warnOfDoubleWork takes the place of the plan, which a script does not show.
+func (l *scriptLink) warnOfDoubleWork(p *volleyv1.PlanJobResponse) {
+	if n := p.GetRecords().GetInProgress(); n > 0 && !p.GetSameWork() {
+		l.Send("stderr", fmt.Sprintf("warning: job %s also runs %s of this map; if its script is gone, end it with `volley cancel --terminate %[1]s`\n",
+			p.GetLiveJobId(), render.Plural(n, "record")))
 	}
-	if r.LosesFiles || r.Files != "" && r.Outputs == "" {
-		l.Send("stderr", r.Job.GetName()+" wrote files "+where+`. Name them in outputs to keep them, or set workdir to "." to write here`+"\n")
+}
+
+// sendOwnFailure tells what has gone wrong with an ended job, apart from its tasks and records. restoreErr is that of its outputs.
+func (l *scriptLink) sendOwnFailure(job *volleyv1.Job, restoreErr error) {
+	reason, records := job.GetCompanionError(), job.GetRecords()
+	recordsExplain := records.GetFailed() > 0 && records.GetReused()+records.GetDone()+records.GetFailed() >= records.GetTotal()
+	switch {
+	case restoreErr != nil:
+		reason = restoreErr.Error()
+	case l.mapsFunction && job.GetState() == volleyv1.JobState_JOB_STATE_FAILED && !recordsExplain:
+		reason = cmp.Or(reason, job.GetStatusReason(), "records are left undone")
+	}
+	if reason != "" {
+		l.Send("ownFailure", render.Clean(reason))
+	}
+}
+
+// sendFinished tells that all rows are sent and all outputs restored. A script shows only the warnings of the summary,
+// so it is first told of files that nothing keeps.
+func (l *scriptLink) sendFinished(r *progress.Report) {
+	if !r.LosesFiles && r.Files != "" && r.Outputs == "" { // the summary warns of files that get lost
+		l.Send("stderr", r.Job.GetName()+" wrote files in "+render.Clean(r.Files)+`. Name them in outputs to keep them, or set workdir to "." to write here`+"\n")
 	}
 	l.Send("finished", true)
 }

@@ -8,7 +8,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,13 +41,25 @@ func describeTargetForScript(_ context.Context, a *app, _ []string) error {
 
 // functionRun is `volley run` for a Python function. It terminates a job whose tasks cannot load the function.
 type functionRun struct {
+	isMap bool
 	// sendsRows adds the events "rows" and "failures": record numbers, each followed by its row or error. They may repeat.
 	sendsRows bool
 	// sendsOutput adds "taskStdout" and "taskStderr".
 	sendsOutput bool
 }
 
+// recordFilesFlag names a file with jobfile.Options.RecordFiles, which NULs separate.
+const recordFilesFlag = "--record-files="
+
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
+	a.script.mapsFunction = r.isMap
+	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, recordFilesFlag) }); i >= 0 {
+		list, err := os.ReadFile(strings.TrimPrefix(args[i], recordFilesFlag))
+		if err != nil {
+			return err
+		}
+		a.script.recordFiles, args = strings.Split(string(list), "\x00"), slices.Delete(args, i, i+1)
+	}
 	a.script.onFollow = func(ctx context.Context, s *session, id string) func(bool) {
 		return r.follow(ctx, &functionJob{link: a.script.Link, session: s, id: id})
 	}

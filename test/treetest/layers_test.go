@@ -62,6 +62,7 @@ var layers = []layer{
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "cmd/internal/query", allow: []string{"proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
+	{folder: "cmd/internal/runlock", reason: "files and their locks; it makes no call"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
@@ -440,7 +441,7 @@ var layers = []layer{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "cmd/internal/query",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/runlock",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},
