@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -16,7 +17,10 @@ EventHandler = Callable[[dict[str, Any]], None]
 
 
 class Follower:
-    """Reads the events of a command in a thread, so that the job goes on while the script does something else."""
+    """Reads the events of a command in a thread, so that the job goes on while the script does something else.
+
+    With `on_event`, the caller turns the failures of tasks into exceptions, so they are not printed.
+    """
 
     def __init__(self, connection: Connection, *, quiet: bool = False, on_event: EventHandler | None = None) -> None:
         self.connection = connection
@@ -24,6 +28,8 @@ class Follower:
         self.latest: Progress | None = None
         self.output = ""
         self.has_exited = False
+        self.own_failure = ""
+        """What has gone wrong with the ended job, apart from its tasks and records."""
         self._quiet, self._on_event = quiet, on_event
         self._error: Exception | None = None
         self._changed = threading.Condition()
@@ -46,7 +52,11 @@ class Follower:
                 self._changed.notify_all()
         elif "stdout" in event:
             self.output += event["stdout"]
-        elif "stderr" in event and not self._quiet:
+            for warning in () if self._quiet else re.findall(r"(?m)^ {0,2}(warning: .*\n)", event["stdout"]):
+                print_message(warning)
+        elif "ownFailure" in event:
+            self.own_failure = event["ownFailure"]
+        elif "stderr" in event and not self._quiet and not (self._on_event and event["stderr"].startswith("failed ")):
             print_message(event["stderr"])
         if self._on_event:
             self._on_event(event)

@@ -29,6 +29,7 @@ class Job:
         self._seen = seen
         self._cwd = cwd  # leads to the same .volley after os.chdir
         self._follower = follower
+        self._warned_of: Follower | None = None
         self._lock = threading.Lock()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -83,6 +84,10 @@ class Job:
             error = JobFailed(f"job {self.id} ({self.name}) has failed\n{self.summary or self.why()}".rstrip())
             error.job = self
             raise error
+        follower = self._follower
+        if follower and follower.own_failure and follower is not self._warned_of:
+            self._warned_of = follower
+            print_message(f"warning: job {self.id} ({self.name}) has failed: {follower.own_failure}\n")
         return self
 
     def results(self, *, wait: bool = True, where: str | None = None) -> Results:
@@ -126,6 +131,11 @@ class Job:
         call("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, quiet=False)
         self._seen, self._follower = _describe_job(self.id, self._cwd), None
         return self
+
+    def _raise_own_failure(self) -> None:
+        """Raise what no failed record of the ended job explains, such as a table that was not written."""
+        if self._follower and self._follower.own_failure:
+            self.wait(check=True)
 
     def _task_name(self, index: int | None) -> str:
         return self.id if index is None else f"{self.id}:{index}"

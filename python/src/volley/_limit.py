@@ -18,6 +18,10 @@ from typing import Any
 from ._errors import VolleyError
 from ._task import Channel, in_task, to_json
 
+_MAX_LIMITS_OF_PERMIT = 8
+# The id of a refund. An older worker answers it with an error, which is of no use to the program.
+_REFUND_ID = 0
+
 
 class Permit:
     """One use under a limit. `token` is the fencing token of a slot, and `lost` turns true when that is taken away."""
@@ -34,6 +38,11 @@ class Permit:
         fields["reason"] = str(reason)[:4096]  # a whole page would exceed the longest line
         if self._broker:
             self._broker.send({"report": {name: value for name, value in fields.items() if value}})
+
+    def _refund(self) -> None:
+        if self._broker:
+            self._broker.send({"id": _REFUND_ID, "report": {"permit": self._number, "unused": True}})
+        self._release()
 
     def _release(self) -> None:
         if self._broker:
@@ -89,7 +98,7 @@ class _Broker:
             if permit.token is not None:
                 self.slots[reply["permit"]] = permit
             future.set_result(permit)
-        elif "error" in reply:
+        elif "error" in reply and reply.get("id") != _REFUND_ID:
             warnings.warn(f"volley.limit: {reply['error']}", stacklevel=1)
         elif lost := self.slots.get(reply.get("lost", 0)):
             lost.lost = True
@@ -102,9 +111,9 @@ os.register_at_fork(after_in_child=_get_broker.cache_clear)
 _held: ContextVar[tuple[tuple[limit, Permit], ...]] = ContextVar("volley.limit", default=())
 
 
-def _release_unused(future: Future[Permit | None]) -> None:
+def _refund_unused(future: Future[Permit | None]) -> None:
     if not future.exception() and (permit := future.result()):
-        permit._release()
+        permit._refund()
 
 
 class limit:
@@ -116,6 +125,7 @@ class limit:
     def __init__(self, name: str, /, *, key: str | None = None, **costs: float) -> None:
         self._request: dict[str, Any] = {dimension: math.ceil(cost) for dimension, cost in costs.items()}
         self._request |= {"limit": name, "key": key} if key else {"limit": name}
+        self._name, self._key = name, key
 
     def __enter__(self) -> Permit:
         permit = None
@@ -125,20 +135,24 @@ class limit:
                 permit = self._hold_unless_expired(future.result())
             finally:
                 if permit is None:
-                    future.add_done_callback(_release_unused)
+                    future.add_done_callback(_refund_unused)
         return permit
 
     async def __aenter__(self) -> Permit:
         import asyncio
 
-        permit = None
+        from ._permit_window import find_window
+
+        permit, window = None, find_window(self._name, self._key)
         while permit is None:
-            future = self._request_permit()
-            try:
-                permit = self._hold_unless_expired(await asyncio.shield(asyncio.wrap_future(future)))
-            finally:
-                if permit is None:
-                    future.add_done_callback(_release_unused)
+            async with window:
+                future = self._request_permit()
+                try:
+                    permit = self._hold_unless_expired(await asyncio.shield(asyncio.wrap_future(future)))
+                    window.resize(was_in_time=permit is not None)
+                finally:
+                    if permit is None:
+                        future.add_done_callback(_refund_unused)
         return permit
 
     def __exit__(self, kind: object, *_: object) -> None:
@@ -146,7 +160,7 @@ class limit:
         _held.set(tuple(entry for entry in _held.get() if entry[1] is not permit))
         permit._release()
         if permit.lost and kind is None:
-            raise VolleyError(f"the slot of the limit {self._request['limit']} was lost while it was in use")
+            raise VolleyError(f"the slot of the limit {self._name} was lost while it was in use")
 
     async def __aexit__(self, kind: object, *_: object) -> None:
         self.__exit__(kind)
@@ -154,7 +168,7 @@ class limit:
     def _request_permit(self) -> Future[Permit | None]:
         if in_task():
             return _get_broker().request_permit(self._request)
-        warnings.warn(f"the limit {self._request['limit']} is not kept outside a task", stacklevel=3)
+        warnings.warn(f"the limit {self._name} is not kept outside a task", stacklevel=3)
         granted: Future[Permit | None] = Future()
         granted.set_result(Permit(None, {}))
         return granted
@@ -164,3 +178,13 @@ class limit:
             return None
         _held.set((*_held.get(), (self, permit)))
         return permit
+
+
+def join_limits(limits: list[limit]) -> list[limit]:
+    """Ask for one permit under all limits if possible. Of separate permits, the first may expire during the wait for the next."""
+    names = [one._name for one in limits]
+    if not 1 < len(set(names)) == len(names) <= _MAX_LIMITS_OF_PERMIT:
+        return limits
+    joined = limit(" and ".join(names))
+    joined._request = {"limits": [one._request for one in limits]}
+    return [joined]

@@ -5,24 +5,23 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import queue
+import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
-from pathlib import Path
-from typing import IO, Any, Literal
+from typing import Any, Literal
 
 from ._errors import VolleyError
+from ._item_table import ItemTable
 from ._job import Job
-from ._pickling import Classes, Failure, decode_value, to_pickled_row, to_plain_json
+from ._map_mistakes import list_mistakes, refuse_table
+from ._pickling import Classes, Failure, decode_value
 from ._progress import Display, print_message
 from ._sending import Shipment, scratch_folder
-from ._survey import Survey
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
 # A process gets its next task when the last call of this one has ended, so a task has several rounds of calls.
 _ROUNDS_PER_TASK = 8
-_MAX_ITEM_BYTES = 16 << 20
 _REDRAW_SECONDS = 0.1
 _ADVICE_ON_FILES = 'Name them in outputs to keep them, or set workdir to "." to write here'
 
@@ -54,8 +53,9 @@ def map(
         raise ValueError(f'errors is {errors!r}: want "raise" or "return"')
     if batch is not None and (not isinstance(batch, int) or batch < 1):
         raise ValueError(f"batch is {batch!r}: want a whole number from 1")
-    if hasattr(items, "columns"):
-        raise TypeError('a DataFrame iterates over its columns: give a column, or rows as from to_dict("records")')
+    refuse_table(items)
+    for mistake in list_mistakes(fn, items, batch):
+        warnings.warn(mistake, stacklevel=2)
     results = _run_map(fn, items, batch, ordered, errors == "raise", {**needs, "timeout": timeout})
     next(results)
     return results
@@ -67,12 +67,15 @@ def _run_map(
     """Yield None once the job is submitted, and then the results."""
     shipment = Shipment(function)
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-    with scratch_folder() as folder, open(f"{folder}/items.jsonl", "w", 1 << 20) as table:  # a large one is read in place
-        count = _write_items(table, items, shipment.survey)
-        if count == 0:
+    with scratch_folder() as folder:  # a large table is read in place
+        table = ItemTable(folder, items, shipment.survey)
+        if table.count == 0:
+            if needs.get("results"):
+                warnings.warn("there are no items, so no table is written: results.to keeps what an earlier run has left", stacklevel=3)
             yield None
             return
-        space = {"over": table.name, "serve": True}
+        shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"))
+        space: dict[str, Any] = {"over": table.path, "serve": True}
         entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
         if is_async(function):
             entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
@@ -83,9 +86,10 @@ def _run_map(
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
         is_read = False
         try:
+            _warn_of_unwatched_urls(job, table.url_scheme, needs)
             yield None
             is_read = True
-            batches = _receive_outcomes(job, events, count, may_retry=bool(needs.get("retries") or needs.get("retry")))
+            batches = _receive_outcomes(job, events, table.count, may_retry=bool(needs.get("retries") or needs.get("retry")))
             classes, warns_of_files = shipment.survey.classes, not needs.get("outputs")
             for index, outcome in _sort_outcomes(batches) if ordered else (pair for batch in batches for pair in batch.items()):
                 if type(outcome) is dict:
@@ -108,47 +112,26 @@ def _run_map(
             job.interrupt()
 
 
+def _warn_of_unwatched_urls(job: Job, scheme: str, needs: dict[str, Any]) -> None:
+    """An item may as well name what the function writes, or what only the nodes can read. So volley does not look."""
+    has_version = isinstance(needs.get("reuse"), dict) and "version" in needs["reuse"]
+    if scheme and job._last_seen().reused and not has_version:
+        advice = "; volley.map_batches over an s3:// pattern watches each object" if scheme == "s3" else ""
+        print_message(
+            f"warning: {job.name} reuses results of items with {scheme}:// URLs, whose content is not watched. "
+            f'After a change, pass fresh=True or another reuse={{"version": ...}}{advice}\n'
+        )
+
+
 def _to_limits(given: Any) -> list[Any]:
     """Translate the `limits` of a job file. They are sorted, so that two maps cannot wait for each other."""
-    from ._limit import limit
+    from ._limit import join_limits, limit
 
     listed = [given] if isinstance(given, str | dict) else given
     entries = [dict(entry) if isinstance(entry, dict) else {"name": entry} for entry in listed]
     if any("name" not in entry or "slotsPerTask" in entry for entry in entries):
         raise ValueError(f"limits is {given!r}: each needs a name, and an item holds one slot")
-    return [limit(entry.pop("name"), **entry) for entry in sorted(entries, key=lambda entry: entry["name"])]
-
-
-def _write_items(table: IO[str], items: Iterable[Any], survey: Survey) -> int:
-    """Write a record for each item, and return their number."""
-    count, named = 0, survey.texts
-    stamp_path = functools.cache(_stamp_path)
-    for count, item in enumerate(items, 1):
-        texts: list[str] = []
-        plain = to_plain_json(item, texts)
-        if plain:
-            line = f'{{"item":{plain}}}\n'
-        else:
-            survey.texts = set()
-            survey.digest(item)
-            texts, line = sorted(survey.texts), to_pickled_row("item", item, survey.classes) + "\n"
-        if texts and (paths := survey.find_paths(texts)):
-            # One level down, where volley does not take the paths for files that nobody watches.
-            line = f'{{"watched":{line[:-1]},"files":"{survey.digest([stamp_path(path) for path in paths]).hex()[:32]}"}}\n'
-            named.update(path for path in paths if not os.path.isabs(path))
-        if len(line) > _MAX_ITEM_BYTES:
-            raise ValueError(f"item {count - 1} has {len(line):,} bytes, and the most is 16 MiB: write a file, and pass its path")
-        table.write(line)
-    survey.texts = named
-    table.flush()
-    return count
-
-
-def _stamp_path(text: str) -> bytes:
-    """Return the names, sizes and times of a file, or of the files in a folder."""
-    path = Path(text).expanduser()
-    files = sorted(path.rglob("*")) if path.is_dir() and path.parent != Path("/") else [path]
-    return repr([(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files if os.path.isfile(file)]).encode()
+    return join_limits([limit(entry.pop("name"), **entry) for entry in sorted(entries, key=lambda entry: entry["name"])])
 
 
 def _receive_outcomes(job: Job, events: queue.SimpleQueue[dict[str, Any]], count: int, may_retry: bool) -> Iterator[dict[int, Any]]:
@@ -178,6 +161,7 @@ def _receive_outcomes(job: Job, events: queue.SimpleQueue[dict[str, Any]], count
             yield outcomes
     with contextlib.closing(display):
         display.update(job._last_seen())
+    job._raise_own_failure()
     if job._last_seen().state != "SUCCEEDED" or not missing <= undecided.keys():
         job.wait(check=not missing <= undecided.keys())
     yield {index: undecided[index] for index in sorted(missing)}

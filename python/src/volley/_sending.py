@@ -16,7 +16,6 @@ import re
 import shlex
 import shutil
 import sys
-import tempfile
 import threading
 import warnings
 import zipfile
@@ -31,6 +30,7 @@ from ._follower import EventHandler
 from ._job import Job, start
 from ._pickling import dumps
 from ._preload_list import list_preloads
+from ._scratch import scratch_folder as scratch_folder
 from ._settings import attach_settings, find_settings
 from ._snapshots import Place, watch_modules
 from ._sources import warn_of_environment
@@ -94,6 +94,7 @@ class Shipment:
         if not callable(function):
             raise TypeError(f"want a function or a class, not a {type(function).__name__}")
         self.survey, self._function, self._may_fork = Survey(), function, may_fork
+        self.flags: list[str] = []
         try:
             self._digest = self.survey.digest(function)
         except (TypeError, pickle.PicklingError) as error:
@@ -131,10 +132,7 @@ class Shipment:
             files["preload"] = "\n".join(list_preloads(program, self.survey.modules)).encode()
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
         with _staged(files):
-            job = start(keys, fresh=bool(fresh), on=on, operation=operation, on_event=on_event)
-        if on_event and job._follower:  # the caller turns failures into exceptions
-            job._follower._quiet = True
-        return job
+            return start(keys, fresh=bool(fresh), on=on, flags=self.flags, operation=operation, on_event=on_event)
 
     def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
         parts = entry, self._function, self.survey.classes, workdir
@@ -193,17 +191,6 @@ def _pack_runtime() -> bytes:
                 code = importlib.machinery.SourceFileLoader(source.stem, str(source)).get_code(source.stem)
                 archive.writestr(zipfile.ZipInfo(f"{package.name}/{source.name}c"), header + marshal.dumps(code))
     return file.getvalue()
-
-
-@contextlib.contextmanager
-def scratch_folder(parent: str | None = None) -> Iterator[str]:
-    """Unlike a TemporaryDirectory, it stays when a forked child exits."""
-    folder, owner = tempfile.mkdtemp(prefix="volley-", dir=parent), os.getpid()
-    try:
-        yield folder
-    finally:
-        if os.getpid() == owner:
-            shutil.rmtree(folder, ignore_errors=True)
 
 
 _thread_locks: dict[int, threading.Lock] = {}  # by process: a fork may copy one that is held

@@ -1,0 +1,81 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes the items of a map as records."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from ._pickling import to_pickled_row, to_plain_json
+from ._survey import Survey
+
+_MAX_ITEM_BYTES = 16 << 20
+_URL = re.compile(r"(s3[an]?|gs|gcs|az|abfss?|r2|oss|hdfs|hf)://.+|(https?|s?ftp)://\S+")
+
+
+class ItemTable:
+    """A file in `folder` with a record for each item. The record covers the state of the files that the item names."""
+
+    def __init__(self, folder: str, items: Iterable[Any], survey: Survey) -> None:
+        self.path = f"{folder}/items.jsonl"
+        self.url_scheme = ""
+        """Of the first URL among the items."""
+        self._survey = survey
+        self._named: set[str] = set()
+        self._stamp_path = functools.cache(_stamp_path)
+        of_function, count = survey.texts, 0
+        with open(self.path, "w", 1 << 20) as table:
+            for count, item in enumerate(items, 1):
+                line = self._to_record(item)
+                if len(line) > _MAX_ITEM_BYTES:
+                    raise ValueError(f"item {count - 1} has {len(line):,} bytes, and the most is 16 MiB: write a file, and pass its path")
+                table.write(line)
+        self.count, survey.texts = count, of_function
+
+    def declare_files(self, *, in_place: bool) -> list[str]:
+        """Return the flags that tell volley of the items' files. `in_place` says that tasks need no copies."""
+        covered = []
+        for name in sorted(self._named):
+            # A pattern has no stamp, and a plain word may be the name of a folder by chance: these count for all items.
+            if self._stamp_path(name) != b"[]" and ("/" in name or not os.path.isdir(name)):
+                path = os.path.expanduser(name)
+                covered.append(os.path.abspath(path) if in_place else path)
+            elif not os.path.isabs(name):
+                self._survey.texts.add(name)
+        if not covered:
+            return []
+        listing = Path(self.path).with_name("files")
+        listing.write_bytes(os.fsencode("\0".join(covered)))
+        return [f"--record-files={listing}"]
+
+    def _to_record(self, item: object) -> str:
+        survey = self._survey
+        texts: list[str] = []
+        plain = to_plain_json(item, texts)
+        if plain:
+            line = f'{{"item":{plain}}}\n'
+        else:
+            survey.texts = set()
+            survey.digest(item)
+            texts, line = sorted(survey.texts), to_pickled_row("item", item, survey.classes) + "\n"
+        if not texts:
+            return line
+        if not self.url_scheme and (not plain or "://" in plain):
+            self.url_scheme = next((text.partition(":")[0] for text in texts if _URL.fullmatch(text)), "")
+        paths = survey.find_paths(texts)
+        if not paths:
+            return line
+        self._named.update(paths)
+        # One level down, where volley does not take the paths for files that nobody watches.
+        return f'{{"watched":{line[:-1]},"files":"{survey.digest([self._stamp_path(path) for path in paths]).hex()[:32]}"}}\n'
+
+
+def _stamp_path(text: str) -> bytes:
+    """Return the names, sizes and times of a file, or of the files in a folder."""
+    path = Path(text).expanduser()
+    files = sorted(path.rglob("*")) if path.is_dir() and path.parent != Path("/") else [path]
+    return repr([(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files if os.path.isfile(file)]).encode()

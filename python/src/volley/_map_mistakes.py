@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Finds arguments of `map` that work, but hardly as they were meant."""
+
+from __future__ import annotations
+
+import dis
+import functools
+import inspect
+import itertools
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ._worker import is_async, is_callable_class
+
+
+def refuse_table(items: object) -> None:
+    if hasattr(items, "columns"):
+        raise TypeError(
+            f"a {type(items).__name__} iterates over its columns: use volley.map_batches, "
+            'or give a column, or rows as from to_dict("records")'
+        )
+
+
+def list_mistakes(function: Any, items: object, batch: int | None) -> Iterator[str]:
+    if isinstance(items, str | bytes):
+        yield (
+            f"items is the text {items[:80]!r}, so each of its characters is an item: "
+            "give a list, as from glob.glob, or give a file or pattern to volley.map_batches"
+        )
+    if isinstance(items, Mapping) and any(kind.__name__.endswith("DatasetDict") for kind in type(items).__mro__):
+        yield (
+            f"items is a {type(items).__name__}, so the names of its splits are the items: "
+            f"choose one, as in items[{next(iter(items), 'train')!r}], which volley.map_batches takes too"
+        )
+    if isinstance(function, functools.partial) and is_callable_class(function.func):
+        yield (
+            f"a partial of the class {function.func.__name__} makes an instance of each item, and never calls it: "
+            "give a subclass whose __init__ needs no arguments, or use volley.map_batches, which takes arguments for __init__"
+        )
+    if batch and batch > 1 and callable(function) and not is_async(function) and _seems_to_want_batches(function, items):
+        yield f"with batch={batch} the function still gets one item at a time: volley.map_batches passes whole batches"
+
+
+def _seems_to_want_batches(function: Any, items: object) -> bool:
+    """Report whether the first parameter is named like several items, or looped over."""
+    if isinstance(items, list | tuple) and items and isinstance(items[0], list):  # they are batches
+        return False
+    is_class = is_callable_class(function)
+    function = function.__call__ if is_class else function
+    try:
+        name = list(inspect.signature(function).parameters)[1 if is_class else 0]
+    except (TypeError, ValueError, IndexError):
+        return False
+    steps = dis.get_instructions(function) if hasattr(function, "__code__") else ()
+    is_looped_over = any(first.argval == name and second.opname == "GET_ITER" for first, second in itertools.pairwise(steps))
+    return is_looped_over or bool(re.fullmatch(r".*batch.*|(?!args|params|options|settings|seconds).*[^siu]s", name))
