@@ -7,10 +7,10 @@ import volley
 
 
 class Ask:
-    def __init__(self):  # once in each process
+    def __init__(self) -> None:  # once in each process
         self.client = openai.AsyncOpenAI(base_url=os.environ["VOLLEY_LIMIT_URL_LLM"], timeout=3600)
 
-    async def __call__(self, prompt):
+    async def __call__(self, prompt: str) -> str | None:
         messages = [{"role": "user", "content": prompt}]
         reply = await self.client.chat.completions.create(model=MODEL, messages=messages, max_completion_tokens=200)
         return reply.choices[0].message.content

@@ -33,6 +33,7 @@ _MAX_JSON_DEPTH = 32
 _MAX_EXACT_INTEGER = 2**53
 # The parts of a record's error, of which a worker keeps 4 KiB.
 _MAX_SUMMARY_BYTES, _MAX_TRACE_BYTES, _MAX_EXCEPTION_BYTES = 500, 2400, 800
+_MAX_BRIEF_BYTES, _MAX_TRACE_AND_EXCEPTION_BYTES = 1300, 3500
 _EXCEPTION_MARK = "\npickle: "
 
 _sent_classes: weakref.WeakSet[type] = weakref.WeakSet()
@@ -251,19 +252,23 @@ def decode_value(column: str, row: dict[str, Any], classes: Classes) -> Any:
 
 
 class Failure(NamedTuple):
-    """An exception in a form that can always be sent. `exception` is its pickle, or empty."""
+    """An exception in a form that can always be sent. `exception` is its pickle, and `brief` a shortened one; both may be empty."""
 
     summary: str
     trace: str = ""
     exception: bytes = b""
+    brief: bytes = b""
 
     @classmethod
     def capture(cls, error: BaseException, classes: Classes | None = None) -> Failure:
+        from ._brief_exception import dump_briefly
+
         summary, data = type(error).__name__, b""
         with contextlib.suppress(Exception):
             summary = " ".join(f"{summary}: {error}".splitlines())
             data = dumps(error, classes)
-        return cls(summary, format_trace(error), data)
+        brief = data if 0 < len(data) <= _MAX_EXCEPTION_BYTES else dump_briefly(error, classes, _MAX_BRIEF_BYTES)
+        return cls(summary, format_trace(error), data or brief, brief)
 
     @classmethod
     def parse(cls, text: str) -> Failure:
@@ -274,9 +279,10 @@ class Failure(NamedTuple):
     def to_text(self) -> str:
         """Return the error of a record."""
         summary, trace = self.summary.encode(errors="replace"), self.trace.encode(errors="replace")
-        if len(trace) > _MAX_TRACE_BYTES:
-            trace = trace[: _MAX_TRACE_BYTES // 2] + b"\n  ...\n" + trace[-_MAX_TRACE_BYTES // 2 :]
-        data = base64.b64encode(self.exception if len(self.exception) <= _MAX_EXCEPTION_BYTES else b"")
+        data = base64.b64encode(self.brief)
+        room = min(_MAX_TRACE_BYTES, _MAX_TRACE_AND_EXCEPTION_BYTES - len(data))
+        if len(trace) > room:
+            trace = trace[: room // 2] + b"\n  ...\n" + trace[-room // 2 :]
         return (summary[:_MAX_SUMMARY_BYTES] + b"\n" + trace + _EXCEPTION_MARK.encode() + data).decode(errors="ignore")
 
     def to_exception(self, place: str, classes: Classes | None = None) -> BaseException:
