@@ -15,7 +15,7 @@ import (
 )
 
 // copyingMap hands in each of its records, a Parquet file, as a part.
-const copyingMap = `{map: {over: "in/*.bin"}, run: 'cat {file} > "$VOLLEY_PART"', results: {to: out, writer: tasks}`
+const copyingMap = `{map: {over: "in/*.bin"}, run: 'cat {path} > "$VOLLEY_PART"', results: {to: out, writer: tasks}`
 
 type wordRow struct{ Word string }
 
