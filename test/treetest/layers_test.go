@@ -36,7 +36,7 @@ var layers = []layer{
 	{folder: "coordinator/internal/livehistory", allow: []string{"proto", "internal"}, reason: "values of running tasks must not reach the engine"},
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
-	{folder: "internal/data/parquetpart", allow: []string{"sharding"}, tests: []string{"internal"}, reason: "it copies rows between files, and knows no folder"},
+	{folder: "internal/data/parquetpart", allow: []string{"sharding", "internal"}, reason: "it copies rows between files, and knows no folder"},
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},

@@ -9,8 +9,9 @@ import (
 	"fmt"
 	"slices"
 
-	flatbuffers "github.com/google/flatbuffers/go"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/data/flattable"
 )
 
 const (
@@ -39,91 +40,43 @@ func applyArrowSchema(root *field, text string) error {
 		return fmt.Errorf("%w: %s: %w", errDamaged, arrowSchemaKey, err)
 	}
 	encoded = bytes.TrimPrefix(encoded, []byte(arrowMessageMark))[4:]
-	message := flatTable{flatbuffers.Table{Bytes: encoded, Pos: flatbuffers.GetUOffsetT(encoded)}}
-	applyArrowFields(root, message.tableAt(2).tablesAt(1))
+	message := flattable.Root(encoded)
+	applyArrowFields(root, message.TableAt(2).TablesAt(1))
 	return nil
 }
 
-func applyArrowFields(parent *field, fields []*flatTable) {
+func applyArrowFields(parent *field, fields []*flattable.Table) {
 	if parent.kind == mapField && len(fields) == 1 { // the struct of its entries
-		fields = fields[0].tablesAt(slotChildren)
+		fields = fields[0].TablesAt(slotChildren)
 	}
 	if len(fields) != len(parent.children) { // Arrow's readers ignore them too
 		return
 	}
 	for i, f := range parent.children {
 		f.arrow = decodeArrowType(fields[i])
-		applyArrowFields(f, fields[i].tablesAt(slotChildren))
+		applyArrowFields(f, fields[i].TablesAt(slotChildren))
 	}
 }
 
-func decodeArrowType(f *flatTable) arrowType {
-	t := arrowType{id: byte(f.numberAt(slotTypeID, 1, 0))}
-	t.numbers = f.tableAt(slotType).numbersOfType(t.id)
+func decodeArrowType(f *flattable.Table) arrowType {
+	t := arrowType{id: byte(f.NumberAt(slotTypeID, 1, 0))}
+	t.numbers = numbersOfType(f.TableAt(slotType), t.id)
 	if t.id == arrowTimestamp {
-		t.zone = f.tableAt(slotType).textAt(1)
+		t.zone = f.TableAt(slotType).TextAt(1)
 	}
-	if dictionary := f.tableAt(slotDictionary); dictionary != nil {
-		t.dictionaryIndex, t.isOrdered = dictionary.tableAt(1).numbersOfType(arrowInt), dictionary.numberAt(2, 1, 0) != 0
+	if dictionary := f.TableAt(slotDictionary); dictionary != nil {
+		t.dictionaryIndex, t.isOrdered = numbersOfType(dictionary.TableAt(1), arrowInt), dictionary.NumberAt(2, 1, 0) != 0
 	}
-	for _, pair := range f.tablesAt(slotMetadata) {
-		t.metadata = append(t.metadata, format.KeyValue{Key: pair.textAt(0), Value: pair.textAt(1)})
+	for _, pair := range f.TablesAt(slotMetadata) {
+		t.metadata = append(t.metadata, format.KeyValue{Key: pair.TextAt(0), Value: pair.TextAt(1)})
 	}
 	slices.SortFunc(t.metadata, func(a, b format.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
 	return t
 }
 
-// flatTable reads the slots of a FlatBuffers table. In a nil one, all are unset.
-type flatTable struct{ flatbuffers.Table }
-
-// offsetOf returns 0 for a slot that is unset.
-func (t *flatTable) offsetOf(slot int) flatbuffers.UOffsetT {
-	if t == nil {
-		return 0
-	}
-	return flatbuffers.UOffsetT(t.Offset(flatbuffers.VOffsetT(4 + 2*slot)))
-}
-
-func (t *flatTable) numberAt(slot int, size, unset int32) int32 {
-	at := t.offsetOf(slot)
-	if at == 0 {
-		return unset
-	}
-	var number [4]byte
-	copy(number[:size], t.Bytes[t.Pos+at:])
-	return flatbuffers.GetInt32(number[:])
-}
-
-func (t *flatTable) numbersOfType(id byte) (numbers [3]int32) {
+func numbersOfType(t *flattable.Table, id byte) (numbers [3]int32) {
 	for slot, n := range arrowNumbers[id] {
-		numbers[slot] = t.numberAt(slot, n.size, n.unset)
+		numbers[slot] = t.NumberAt(slot, n.size, n.unset)
 	}
 	return numbers
-}
-
-func (t *flatTable) textAt(slot int) string {
-	if at := t.offsetOf(slot); at != 0 {
-		return t.String(t.Pos + at)
-	}
-	return ""
-}
-
-func (t *flatTable) tableAt(slot int) *flatTable {
-	if at := t.offsetOf(slot); at != 0 {
-		return t.followOffset(t.Pos + at)
-	}
-	return nil
-}
-
-func (t *flatTable) tablesAt(slot int) (tables []*flatTable) {
-	if at := t.offsetOf(slot); at != 0 {
-		for i := range flatbuffers.UOffsetT(t.VectorLen(at)) {
-			tables = append(tables, t.followOffset(t.Vector(at)+4*i))
-		}
-	}
-	return tables
-}
-
-func (t *flatTable) followOffset(at flatbuffers.UOffsetT) *flatTable {
-	return &flatTable{flatbuffers.Table{Bytes: t.Bytes, Pos: t.Indirect(at)}}
 }

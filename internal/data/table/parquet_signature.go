@@ -3,13 +3,15 @@
 package table
 
 import (
+	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/data/flattable"
 )
 
 // leafSignature returns a text that differs for leaves of different types, and is empty for the type of nulls.
@@ -75,90 +77,38 @@ const (
 )
 
 // arrowSignatures returns, by the position of a column, what only the value of the key ARROW:schema says of its type:
-// time zones, units of durations, lengths of lists, and extensions such as tensors. A damaged value says nothing.
+// time zones, units of durations, lengths of lists, and extensions such as tensors. It panics if that is damaged.
 func arrowSignatures(encoded string) map[int]string {
 	message, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil || len(message) < 12 {
+	if err != nil || len(message) == 0 {
 		return nil
 	}
-	b, signatures := flatBuffer{data: message[8:], readsLeft: 4 * len(message)}, map[int]string{}
 	const messageHeader, schemaFields = 2, 1
-	for i, field := range b.tables(b.follow(b.slot(b.number(0, 4), messageHeader)), schemaFields) {
-		signatures[i] = string(appendArrowSignature(nil, &b, field, 0))
+	root, signatures := flattable.Root(bytes.TrimPrefix(message, []byte("\xff\xff\xff\xff"))[4:]), map[int]string{} // after a mark and a length
+	fieldsLeft := len(message)                                                                                      // in a damaged message, fields may have themselves as children
+	for i, column := range root.TableAt(messageHeader).TablesAt(schemaFields) {
+		for fields := []*flattable.Table{column}; len(fields) > 0 && fieldsLeft > 0; {
+			children := fields[0].TablesAt(arrowChildren)
+			signatures[i] += arrowSignature(fields[0])
+			fields, fieldsLeft = append(fields[1:], children...), fieldsLeft-len(children)
+		}
 	}
 	return signatures
 }
 
-func appendArrowSignature(dst []byte, b *flatBuffer, field, depth int) []byte {
-	switch details := b.follow(b.slot(field, arrowType)); b.number(b.slot(field, arrowTypeKind), 1) {
+func arrowSignature(field *flattable.Table) (text string) {
+	switch details := field.TableAt(arrowType); field.NumberAt(arrowTypeKind, 1, 0) {
 	case arrowTimestamp:
-		dst = append(dst, b.text(details, 1)...)
+		text = details.TextAt(1)
 	case arrowFixedSizeList:
-		dst = fmt.Appendf(dst, " length %d", b.number(b.slot(details, 0), 4))
+		text = fmt.Sprint(" length ", details.NumberAt(0, 4, 0))
 	case arrowDuration:
-		dst = fmt.Appendf(dst, " duration %d", b.number(b.slot(details, 0), 2))
+		text = fmt.Sprint(" duration ", details.NumberAt(0, 2, 1))
 	}
-	for _, pair := range b.tables(field, arrowMetadata) {
-		if string(b.text(pair, 0)) == "ARROW:extension:metadata" {
-			dst = append(dst, b.text(pair, 1)...)
+	for _, pair := range field.TablesAt(arrowMetadata) {
+		if pair.TextAt(0) == "ARROW:extension:metadata" {
+			return text + pair.TextAt(1)
 		}
 	}
-	for _, child := range b.tables(field, arrowChildren) {
-		if depth < maxParquetDepth {
-			dst = appendArrowSignature(dst, b, child, depth+1)
-		}
-	}
-	return dst
-}
-
-// flatBuffer reads FlatBuffers. Numbers and positions that are absent or out of range are -1.
-type flatBuffer struct {
-	data []byte
-	// readsLeft bounds the time for a buffer whose tables share their children.
-	readsLeft int
-}
-
-func (b *flatBuffer) number(at, size int) int {
-	b.readsLeft--
-	if at < 0 || at+size > len(b.data) || b.readsLeft < 0 {
-		return -1
-	}
-	var n [4]byte
-	copy(n[:], b.data[at:at+size])
-	return int(int32(binary.LittleEndian.Uint32(n[:])))
-}
-
-// follow returns where an offset leads.
-func (b *flatBuffer) follow(at int) int {
-	if offset := b.number(at, 4); offset > 0 {
-		return at + offset
-	}
-	return -1
-}
-
-// slot returns the position of a field of a table.
-func (b *flatBuffer) slot(table, slot int) int {
-	slots := table - b.number(table, 4)
-	if offset := b.number(slots+4+2*slot, 2); table >= 0 && 4+2*slot < b.number(slots, 2) && offset > 0 {
-		return table + offset
-	}
-	return -1
-}
-
-func (b *flatBuffer) text(table, slot int) []byte {
-	at := b.follow(b.slot(table, slot))
-	n := b.number(at, 4)
-	if n < 0 || at+4+n > len(b.data) {
-		return nil
-	}
-	b.readsLeft -= n
-	return b.data[at+4:][:n]
-}
-
-func (b *flatBuffer) tables(table, slot int) (positions []int) {
-	at := b.follow(b.slot(table, slot))
-	for i := range min(b.number(at, 4), b.readsLeft) {
-		positions = append(positions, b.follow(at+4+4*i))
-	}
-	return positions
+	return text
 }
