@@ -8,8 +8,12 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
+	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -34,15 +38,14 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 		if !table.GetWrittenByTasks() || hasLatePath(part.Spec) {
 			continue
 		}
-		opener := tableOpener{client: s.Client, isForCluster: s.Embedded == nil, onlyLooks: j.options.DryRun || j.options.Stored, reuses: j.Reuses() || j.options.Stored}
-		if opener.isForCluster {
-			me, _ := s.Client.WhoAmI(ctx) // with a token there are no users; the publisher checks again
-			if !me.GetLocal() {
-				opener.user = me.GetIdentity().GetName()
-			}
+		user, err := submittingUser(ctx, s)
+		if err != nil {
+			return warnings, err
 		}
+		o := j.options
+		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil, onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored}
 		more, err := opener.openTable(ctx, part.Spec)
-		if j.options.Stored {
+		if o.Stored {
 			table.Inventory = nil
 		}
 		if _, isCall := errors.AsType[*client.Error](err); err != nil && !isCall && ctx.Err() == nil {
@@ -54,6 +57,18 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 		warnings = append(warnings, more...)
 	}
 	return warnings, nil
+}
+
+// submittingUser returns the user that a new job will have.
+func submittingUser(ctx context.Context, s *Submitter) (string, error) {
+	if s.Embedded != nil {
+		return credential.LoginName(), nil
+	}
+	me, err := s.Client.WhoAmI(ctx)
+	if status.Code(err) == codes.Unimplemented || me.GetLocal() {
+		return credential.LoginName(), nil
+	}
+	return me.GetIdentity().GetName(), err
 }
 
 // hasLatePath reports whether results.to has a placeholder that a flow or a schedule fills in.

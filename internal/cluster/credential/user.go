@@ -38,11 +38,16 @@ func WithUser(ctx context.Context) context.Context {
 	if name, ok := ctx.Value(userNameKey{}).(string); ok {
 		return metadata.AppendToOutgoingContext(ctx, userKey, name)
 	}
+	return metadata.AppendToOutgoingContext(ctx, userKey, LoginName())
+}
+
+// LoginName is the user of the jobs that this process submits without a certificate.
+func LoginName() string {
 	name := strconv.Itoa(os.Getuid()) // in a container the user may have no passwd entry
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}
-	return metadata.AppendToOutgoingContext(ctx, userKey, name)
+	return name
 }
 
 // User returns the user name that the caller claims, or "". It is not authenticated: good enough for
