@@ -48,6 +48,10 @@
 // Workers run many tasks of a map with a target duration in one process. Its leases hold four
 // times that duration for each slot, or the slots' share of all that is left if that is less.
 //
+// A warm program on the socket begins tasks while earlier ones are open, in the same slot. So the warmFeeder keeps
+// at least one task that has not started for each slot of its lease, also at the job's concurrency or quota, until
+// somebody who goes first wants the room or the quota.
+//
 // A job whose tasks wait for permits under a limit has leases all the same: tasks that
 // were held back until there are permits would arrive too late to use them. Workers report
 // how much of such a lease they use, and other jobs get the rest, see state.Lease.WaitingForPermits.

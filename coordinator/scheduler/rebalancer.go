@@ -170,7 +170,7 @@ const unknownDuration = 60e6
 // backlogWork returns the work in a lease that neither runs nor was asked back, in
 // microseconds per slot.
 func backlogWork(j *state.Job, l *state.Lease) uint64 {
-	busy := l.Slots() + l.AskedBack()
+	busy := busyTasks(j, l) + l.AskedBack()
 	if l.Remaining() <= busy {
 		return 0
 	}
@@ -203,7 +203,7 @@ func takeBackFor(s *state.State, emit Emit, w *state.Worker, shapes []*donorHeap
 		return
 	}
 	l := from.lease
-	set := l.Unstarted((l.Remaining() - l.Slots() - l.AskedBack() + 1) / 2)
+	set := l.Unstarted((l.Remaining() - busyTasks(s.Job(l.Job), l) - l.AskedBack() + 1) / 2)
 	if set.Empty() {
 		heap.Push(of, from)
 		return

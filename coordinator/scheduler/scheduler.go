@@ -150,6 +150,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		r.dropReservation()
 		p.unfinished = r.dirty
 	}
+	warmFeeder{r}.feedLeases()
 	p.pools.takeBackOutside(r)
 	backlogClaims{r}.takeBack()
 	if all {

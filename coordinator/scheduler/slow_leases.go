@@ -58,6 +58,9 @@ func (sl *slowLeases) checkBacklog(r *round, l *state.Lease) {
 	if len(j.Spec.GetLimits()) > 0 {
 		return // its tasks are meant to wait on the worker, for permits
 	}
+	if overlapsTasks(j) && l.Remaining() <= busyTasks(j, l)+spareForOverlap(l) {
+		return // warmFeeder would grant them again
+	}
 	switch deadline, known := sl.deadlines[l.ID]; {
 	case !known:
 		const longestUS = 1 << 40 // 12 days; it keeps the product within range
