@@ -95,14 +95,13 @@ func (s *Session) noteAnswer() {
 
 // failRecord records that the program has failed on a record of an open queue. Its id is released.
 func (s *Session) failRecord(record idRun, message string) {
-	q := record.queue
-	q.records.Fail(record.offset, message)
-	s.countAnswered(q, 1)
-	q.noteSurvival()
+	s.judge.weighFailure(doubt{record, message})
+	record.queue.noteSurvival()
 }
 
 // noteSuccess notes that the program has given a row for records of an open queue, or has computed them.
 func (s *Session) noteSuccess(records span) {
+	s.judge.weighSuccess(records.id + records.count - 1)
 	q := records.queue
 	if !q.hasWorked && q.Worked != nil {
 		q.Worked.Store(true)
@@ -136,6 +135,11 @@ func (s *Session) splitBatch(first uint64, message string) error {
 		s.failRecord(held[0].idRun, message)
 		return nil
 	}
+	if s.judge.isHopeless(held[0].queue) {
+		s.judge.failWholeBatch(held, message)
+		return nil
+	}
+	s.judge.streak.extend(first, true)
 	var halves [2][]*supply
 	room := [2]uint64{records - records/2, records / 2}
 	for _, p := range held {

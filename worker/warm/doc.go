@@ -42,6 +42,11 @@
 // and is handed out alone until it is computed. What it had computed is merely lost, and runs again after the suspects.
 // Then the session asks for a part, so that many bad records do not cost the same good ones again and again.
 //
+// # Spoilt processes
+//
+// A process may fail every record after a bad one. So with [Session.Replacements], failures that follow a failure count
+// only once a later record has succeeded. If too many come first, or no record is left, a new process tries them.
+//
 // # Structure
 //
 // A [Queue] has the records of one task, and outlives the processes that crash on them. A [Session] belongs to one

@@ -70,7 +70,7 @@ func (s *Session) Finish() {
 	if s.ended && s.wrong == nil && s.ids.holds == 0 {
 		s.order.confirmShapes() // as many lines as records
 	}
-	s.returnRecords(halves)
+	s.returnRecords(s.judge.returnDoubts(halves))
 	s.flushTouched()
 	s.suspects, s.halves, s.lost, s.fresh, s.endedQueues = nil, nil, nil, nil, nil
 	for q := range s.queues {

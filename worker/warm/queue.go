@@ -78,6 +78,8 @@ type Queue struct {
 	Parts PartRecords
 	// Worked is shared by the queues of a job, which run side by side: one has had a record done. It may be nil.
 	Worked *atomic.Bool
+	// IsRetry and IsLaterRun say that its records may be those which an earlier attempt, or an earlier job, has failed.
+	IsRetry, IsLaterRun bool
 
 	records     Records
 	errorColumn errorColumn
@@ -98,6 +100,7 @@ type Queue struct {
 	maxOpen   uint64 // how many of lost a part should have at most; 0: all
 
 	hasWorked bool    // the program has done a record, of this task or another
+	answers   uint64  // how often the program has dealt with some of its records
 	crashes   int     // records in a row that have crashed it
 	unproven  []Crash // not recorded yet, since the program may be at fault
 	dirty     bool    // there is something to flush
@@ -212,6 +215,7 @@ func (q *Queue) moveToFront(position uint64) {
 // fault of their records.
 func (q *Queue) noteSurvival() {
 	q.crashes = 0
+	q.answers++
 	if q.unproven != nil {
 		q.recordCrashes()
 	}

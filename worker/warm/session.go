@@ -49,7 +49,10 @@ type Status struct {
 	// WantsMore: an ask waits that only a further queue can fill, or all records are computed. If no queue
 	// comes, the caller calls NoMore, and Flush when Holds is 0.
 	WantsMore bool
-	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
+	// Spoilt: it keeps failing records, gets no more and holds none. A new process should try them.
+	Spoilt bool
+	// Since is when the worker began to wait for it: for an answer, or else for it to ask. Of several queues,
+	// only answers count for the one whose record it has held longest.
 	Since time.Time
 	// Idle: it has asked on the socket before, but holds no records and does not ask for those that are left.
 	Idle bool
@@ -58,7 +61,7 @@ type Status struct {
 }
 
 // news is what of a Status makes Changed fire when it becomes true.
-type news struct{ wantsMore, allComputed, noneComputed bool }
+type news struct{ wantsMore, allComputed, noneComputed, onlyDoubts bool }
 
 // Session is the worker's side of the protocol with one process. It is safe for concurrent use. Its exported fields
 // are set before the first call.
@@ -67,6 +70,8 @@ type Session struct {
 	Clock *clock.Pausable
 	// Draws: a batch may have records of several queues, and one that would be short waits for Begin or NoMore.
 	Draws bool
+	// Replacements has failures in a row kept in doubt, see Status.Spoilt and SettleFailures; nil: each counts at once.
+	Replacements *Replacements
 	// StagePart makes a closed part with so many rows durable, and returns its Part and Digest. Calls may overlap. It
 	// is set if, and only if, the queues have Parts.
 	StagePart func(ctx context.Context, path string, numRows uint64) (rows.Receipt, error)
@@ -90,6 +95,9 @@ type Session struct {
 	fetching              *Queue      // whose records are being read in the background; nil: none
 	shortage              shortage    // of the first ask
 	items                 []item      // scratch of handOut
+
+	judge       failureJudge
+	longestWait longestWait
 
 	ids        idList
 	batchOrder batchOrder
@@ -125,6 +133,7 @@ func NewSession() *Session {
 		queues: map[*Queue]struct{}{}, midLine: map[*Conn]time.Time{},
 	}
 	s.wake.L, s.order.known = &s.mu, new(RowShapes)
+	s.judge.session = s
 	return s
 }
 
@@ -164,6 +173,10 @@ func (s *Session) Status() Status {
 		st.Ended = len(s.endedQueues) == len(s.queues)
 		st.Idle = s.usesSocket && !st.Ended && st.Holds+st.Computed == 0 && len(s.asks) == 0
 	}
+	st.Spoilt = st.Holds == 0 && s.judge.seemsSpoilt()
+	if st.Holds > 0 && len(s.queues) > 1 {
+		st.Since = s.longestWait.update(&s.ids, s.since)
+	}
 	if s.isDelayed {
 		st.Since = s.Clock.Now()
 	}
@@ -175,6 +188,28 @@ func (s *Session) Status() Status {
 	st.Unconfirmed, st.RepeatsID = s.order.isUnconfirmed(), s.repeatsID
 	st.InDoubt = st.InDoubt || st.Ended && st.Unconfirmed // no second line will come
 	return st
+}
+
+// SettleFailures decides on the failures that are in doubt, if the program has no record left that could: either they
+// count, or Status.Spoilt is set.
+func (s *Session) SettleFailures() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, why := s.nextSupplies(); len(s.judge.streak.doubts) == 0 || s.ids.holds > 0 || why != lacksRecords {
+		return
+	}
+	s.judge.streak.isSpoilt = s.judge.isWorthANewProcess()
+	if !s.judge.streak.isSpoilt {
+		s.judge.countDoubtsBefore(s.ids.next)
+	}
+	s.dispatch()
+}
+
+// IsUnfitForRetry reports whether a retry should get a new process, since this one has done nothing after its last failure.
+func (s *Session) IsUnfitForRetry() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.judge.streak.hasBegun() && (s.Replacements == nil || s.Replacements.retriesInVain < maxInVain)
 }
 
 // Halt stops handing out records, to a process that is being stopped. Its answers still count.
@@ -271,7 +306,9 @@ func (s *Session) dropAsks(c *Conn) {
 }
 
 // mayHandOut is called under mu.
-func (s *Session) mayHandOut() bool { return !s.halted && !s.ended && s.wrong == nil }
+func (s *Session) mayHandOut() bool {
+	return !s.halted && !s.ended && s.wrong == nil && !s.judge.seemsSpoilt()
+}
 
 // wantsMore is called under mu.
 func (s *Session) wantsMore() bool {
@@ -306,14 +343,17 @@ func (s *Session) dispatch() {
 // noteProgress is called under mu after the queues have changed.
 func (s *Session) noteProgress() {
 	s.flushTouched()
-	s.progressed = s.progressed || s.isDelayed
+	if s.isDelayed {
+		s.progressed, s.longestWait.since = true, time.Time{}
+	}
 	s.isDelayed = s.shortage == waitsForWorker || s.ids.holds == 0 && len(s.staging) > 0
 	if s.progressed {
 		s.since, s.progressed = s.Clock.Now(), false
 	}
 	was := s.told
-	s.told = news{s.wantsMore(), s.ids.holds == 0 && len(s.computing) > 0, s.ids.numComputed+s.numStaging == 0}
-	if s.told.wantsMore && !was.wantsMore || s.told.allComputed && !was.allComputed || s.told.noneComputed && !was.noneComputed {
+	s.told = news{s.wantsMore(), s.ids.holds == 0 && len(s.computing) > 0, s.ids.numComputed+s.numStaging == 0, s.ids.holds == 0 && len(s.judge.streak.doubts) > 0}
+	if s.told.wantsMore && !was.wantsMore || s.told.allComputed && !was.allComputed || s.told.noneComputed && !was.noneComputed ||
+		s.told.onlyDoubts && !was.onlyDoubts {
 		s.notify()
 	}
 }
