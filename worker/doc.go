@@ -21,7 +21,8 @@
 //     are served by priority, then by the smaller lease number; within a lease, the smaller index
 //     comes first. A lease whose task does not fit reserves what it needs against those behind it.
 //     A task goes to a slot with a warm program of its job if there is one. An idle warm program is
-//     gone before a task starts that needs its resources.
+//     gone before a task starts that needs its resources. The tasks that one warm program has open share
+//     the resources of one, until the last has ended: see overlap.
 //  4. Without a coordinator, running tasks continue: the worker cannot tell the coordinator's death,
 //     which its tasks must survive, from being cut off itself. No task starts once other workers may
 //     have been given it; see package core. A task that was given to another worker may keep running

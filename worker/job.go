@@ -29,6 +29,8 @@ type job struct {
 	// image is nil if the job has none, awaits it, or has had no task here for a while; see imageKeeper.
 	image       *executor.Image
 	awaitsImage bool
+	// supplyEnded: a warm program need not wait for a grant, since the job's last task has come, or a wait was in vain.
+	supplyEnded bool
 	// fuser has no target if each index needs a process of its own.
 	fuser sharding.Fuser
 }

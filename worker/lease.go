@@ -186,6 +186,17 @@ func (l *lease) doneRecordsOf(t *Task) []sharding.Run {
 	return l.doneRecords.Offsets(sharding.Run{First: t.Index, Count: t.Count})
 }
 
+// noteSupply notes whether further grants are likely after one of these indexes.
+func (l *lease) noteSupply(added *sharding.Set) {
+	switch {
+	case !l.job.warm:
+	case added.Contains(l.job.Size - 1):
+		l.job.supplyEnded = true
+	case l.Running() > 0:
+		l.job.supplyEnded = false
+	}
+}
+
 // isWarm reports whether its tasks run on warm programs.
 func (l *lease) isWarm() bool { return l.job != nil && l.job.warm }
 

@@ -113,7 +113,7 @@ func (rp *reporter) cutReports() {
 	rp.sched.noteStartedTasks()
 	hadRoom := rp.core.HasRoomForRecords()
 	reports := rp.core.Cut()
-	rp.core.NoteCut(time.Now(), len(rp.sched.slots))
+	rp.core.NoteCut(time.Now(), len(rp.sched.slots)-rp.sched.guests)
 	acks, afterSpooled := rp.sched.takeSupervisorAcks(), rp.sched.takeAfterSpooled()
 	inFlight := rp.core.Pending()
 	if !hadRoom {

@@ -19,11 +19,16 @@ import (
 // mapOfLines returns a job with one shard of the lines, and gives its blobs to the coordinator.
 func (x *site) mapOfLines(run string, lines ...string) *volleyv1.JobSpec {
 	x.t.Helper()
+	return x.mapInShards(100, run, lines...)
+}
+
+func (x *site) mapInShards(size uint64, run string, lines ...string) *volleyv1.JobSpec {
+	x.t.Helper()
 	dir := x.t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "d.txt"), []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		x.t.Fatal(err)
 	}
-	m := &volleyv1.Map{Over: "d.txt", Shard: &volleyv1.Shard{By: &volleyv1.Shard_Rows{Rows: 100}}}
+	m := &volleyv1.Map{Over: "d.txt", Shard: &volleyv1.Shard{By: &volleyv1.Shard_Rows{Rows: size}}}
 	built, err := dataset.Build(x.t.Context(), dir, m, dataset.BuildOptions{})
 	if err != nil {
 		x.t.Fatal(err)

@@ -62,9 +62,11 @@ type scheduler struct {
 	waits             waitWatcher
 	jobs              map[uint64]*job
 	free              resources
-	slots             []*slot
+	slots             []*slot // with the guests of overlaps
+	guests            int     // how many of slots are those
 	idle              []*slot // the last is used first
 	programs          idlePrograms
+	starved           []*overlap           // their programs have asked for a task in vain
 	waitingCompanions []*lease             // they start even if no CPU is free
 	busy              int                  // number of slots that run a task
 	supervisorAcks    []supervisor.ExitAck // exits that the supervisor may forget after the next report
@@ -244,6 +246,7 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	if !added.Empty() {
 		l.job.grantedAt = time.Now()
 		imageKeeper{sc}.hold(l.job)
+		l.noteSupply(added)
 	}
 	if l.job.Spec.GetCompanion() != nil {
 		sc.waitingCompanions = append(sc.waitingCompanions, l)
@@ -357,7 +360,8 @@ func (sc *scheduler) handBackAll() {
 // startTasks starts tasks, in idle slots and in new ones, until no more may start.
 func (sc *scheduler) startTasks() {
 	sc.multiNode.tryStartAll()
-	for sc.core.Unstarted() > 0 && (sc.free.cpu > 0 || len(sc.waitingCompanions) > 0) && !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor {
+	sc.wakeStarved() // they get the lock when the free slots have their tasks
+	for sc.core.Unstarted() > 0 && (sc.free.cpu > 0 || len(sc.waitingCompanions) > 0) && sc.mayStartTasks() {
 		var s *slot
 		if n := len(sc.idle); n > 0 {
 			s, sc.idle = sc.idle[n-1], sc.idle[:n-1]
@@ -368,7 +372,7 @@ func (sc *scheduler) startTasks() {
 			s.wake <- struct{}{} // buffered; the slot is waiting or about to
 			continue
 		}
-		if len(sc.slots) >= sc.cfg.MaxSlots || sc.closing {
+		if len(sc.slots)-sc.guests >= sc.cfg.MaxSlots || sc.closing {
 			return
 		}
 		s = sc.newSlot()
@@ -376,6 +380,20 @@ func (sc *scheduler) startTasks() {
 			return
 		}
 		sc.startSlot(s)
+	}
+}
+
+// mayStartTasks reports whether nothing keeps all tasks from starting.
+func (sc *scheduler) mayStartTasks() bool {
+	return !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor
+}
+
+// wakeStarved has the warm programs that wait for a further task try again, if their leases have one.
+func (sc *scheduler) wakeStarved() {
+	for _, o := range sc.starved {
+		if o.lease.Unstarted() > 0 {
+			o.wake()
+		}
 	}
 }
 
@@ -410,7 +428,7 @@ func (sc *scheduler) pickTask(s *slot) bool {
 // capacity, so smaller tasks behind it can use the rest but cannot starve it. Blocking everything behind
 // it instead would leave the CPUs idle while a task waits for a GPU.
 func (sc *scheduler) pickLease() *lease {
-	if sc.stopping || sc.diskShortage != nil || sc.replacingSupervisor {
+	if !sc.mayStartTasks() {
 		return nil
 	}
 	sc.waitingCompanions = slices.DeleteFunc(sc.waitingCompanions, func(l *lease) bool { return l.Unstarted() == 0 })
@@ -476,13 +494,22 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	}
 	sc.core.Start(l.Lease, &s.held, l.job.fuseCount(l))
 	l.closeUnneededPermitQueue()
-	first := s.held.First
 	sc.permits.noteTaskStarted(l)
-	s.reserved = l.needOf(first)
+	s.reserved = l.needOf(s.held.First)
 	sc.free.subtract(s.reserved)
 	sc.busy++
+	sc.setUpTask(s, l)
+	sc.reserveDevices(l, &s.task, warm)
+	if l.job.warm {
+		s.overlap = newOverlap(s)
+		s.task.Overlap = s.overlap
+	}
+}
+
+// setUpTask fills in the task that the core has started in s, except for its devices.
+func (sc *scheduler) setUpTask(s *slot, l *lease) {
 	s.lease = l
-	t := &s.task
+	t, first := &s.task, s.held.First
 	s.setTaskOf(l)
 	t.Index, t.Count, t.Attempt, t.Lease, t.Pool = first, s.held.Count, s.held.Attempt, l.ID(), l.pool
 	t.Prepared, t.Image, t.Supervised = l.job.prep.For(t), l.job.image, l.job.Supervised
@@ -492,7 +519,6 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 		t.Prepared.ClaimObjects(t)
 		sc.prefetchObjects(l.job)
 	}
-	sc.reserveDevices(l, t, warm)
 }
 
 // reserveDevices reserves the devices of t, after devicesHaveRoom.
@@ -515,28 +541,16 @@ func (sc *scheduler) reserveDevices(l *lease, t *Task, warm *executor.WarmProgra
 // if there is none: the slot is idle then. warm is the program that the task has left; nil: none.
 func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) bool {
 	sc.mu.Lock()
-	l, t := s.lease, &s.task
-	s.lease = nil
-	s.endLoan()
-	s.wait = taskWait{}
 	sc.free.add(s.reserved)
-	if !t.Devices.IsEmpty() {
-		sc.devs.Release(t.Devices)
+	if !s.task.Devices.IsEmpty() {
+		sc.devs.Release(s.task.Devices)
 	}
 	sc.busy--
-	s.releasePermit()
-	if t.PermitMissed && !s.held.Stopping() {
-		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
+	if s.overlap != nil {
+		s.overlap.finishLast(r)
 	} else {
-		sc.addToReport(l, s, r)
-		delete(l.addedRecords, t.Index)
+		sc.recordEnd(s, r)
 	}
-	if t.Objects != nil {
-		sc.prefetchObjects(l.job) // first, so that a task that was requeued keeps its files
-		t.Objects.Close()
-		t.Objects = nil
-	}
-	sc.multiNode.end(l)
 	s.recordedSeq = max(s.recordedSeq, r.Seq)
 	if warm != nil {
 		sc.programs.add(warm, s)
@@ -557,6 +571,27 @@ func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) 
 	sc.startTasks()
 	sc.mu.Unlock()
 	return more
+}
+
+// recordEnd reports the task of s, and releases what it holds apart from the slot's resources.
+func (sc *scheduler) recordEnd(s *slot, r *Result) {
+	l, t := s.lease, &s.task
+	s.lease = nil
+	s.endLoan()
+	s.wait = taskWait{}
+	s.releasePermit()
+	if t.PermitMissed && !s.held.Stopping() {
+		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
+	} else {
+		sc.addToReport(l, s, r)
+		delete(l.addedRecords, t.Index)
+	}
+	if t.Objects != nil {
+		sc.prefetchObjects(l.job) // first, so that a task that was requeued keeps its files
+		t.Objects.Close()
+		t.Objects = nil
+	}
+	sc.multiNode.end(l)
 }
 
 // addToReport adds the result of the slot's task to the next report of its lease.

@@ -428,6 +428,13 @@ func (c *Core[T]) Start(l *Lease[T], t *Task, most uint64) {
 	c.setUnstarted(l, l.unstarted-count)
 }
 
+// StartOverlapping is Start of one index in a slot in which a task of l runs already, so l needs no free slot. The tasks
+// of a slot may finish in any order, all but the last with l.EndOverlap.
+func (c *Core[T]) StartOverlapping(l *Lease[T], t *Task) {
+	c.Start(l, t, 1)
+	l.overlapping++
+}
+
 // NoteStarted adds to the next report that the process of t is running, unless that was reported before.
 // Drivers call it right before they cut a report, so that short tasks are reported only by their results.
 func (c *Core[T]) NoteStarted(l *Lease[T], t *Task) {

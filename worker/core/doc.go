@@ -41,6 +41,7 @@
 //     until they are acknowledged. For that it may be reported as preempted again: see holdForRecords.
 //  7. Leases that were granted for one slot (Grant.slot) run one at a time, in the order of their grants.
 //     So they never use more than the room, and the quota, of the first.
+//  8. A lease uses at most Grant.parallel slots. Tasks that share a process count as one: see StartOverlapping.
 //
 // # When a report is due
 //

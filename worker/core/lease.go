@@ -24,6 +24,8 @@ type Lease[T any] struct {
 	queues    []attemptQueue
 	unstarted uint64
 	tasks     []*Task // started and not finished, in no order
+	// overlapping is how many more tasks run than slots are in use; see Core.StartOverlapping.
+	overlapping int
 	// held has every granted index whose end the coordinator has not acknowledged. A repeated grant must
 	// not start these again.
 	held    sharding.Set
@@ -66,8 +68,11 @@ func (l *Lease[T]) AppendUnstarted(dst []sharding.Run, n uint64) []sharding.Run 
 	return dst
 }
 
-// HasFreeSlot reports whether fewer tasks are running than the lease allows.
-func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks) < l.parallel }
+// HasFreeSlot reports whether fewer slots are in use than the lease allows.
+func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks)-l.overlapping < l.parallel }
+
+// EndOverlap goes with the Finish of a task that leaves others in its slot.
+func (l *Lease[T]) EndOverlap() { l.overlapping-- }
 
 // isActive reports whether a task of the lease waits or runs.
 func (l *Lease[T]) isActive() bool { return l.unstarted > 0 || len(l.tasks) > 0 }

@@ -4,8 +4,12 @@
 // starts and when, and reports the result; this package does everything in between.
 //
 // The process of a map with `serve` is a [WarmProgram]. It stays in its slot after a task, until the slot gets a
-// task that it cannot serve or a retry after it has failed records, becomes idle or is closed. The task that starts
-// the next process tells why.
+// task that it cannot serve or a retry that it may be unfit for, becomes idle or is closed. It is also replaced when
+// it keeps failing records. The task that starts the next process tells why.
+//
+// A program on the socket that asks for more records than its tasks have left draws further tasks through [Overlap].
+// warmRun drives the process, and warmTasks divides its log and its use among them. A stop of one task stops the
+// process, and the others go on in the next.
 //
 // A job's container [Image] is loaded apart from its [Prepared], because it is held only while the job has
 // tasks here.

@@ -70,6 +70,7 @@ type mapTask struct {
 	spec      *volleyv1.Map
 	reader    *dataset.Reader // the slot's
 	tracker   *records.Tracker
+	outputs   *taskOutputs // nil: the job has none
 	search    records.Search
 	postponer postponer
 	part      *shardPart // nil: the program is warm, or reports rows
@@ -111,7 +112,7 @@ type adoptedProcess struct {
 }
 
 func newMapTask(s *Slot, t *Task) *mapTask {
-	m := &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader()}
+	m := &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader(), outputs: s.outputs}
 	m.postponer.m = m
 	if writesParts(t.Spec) && !m.spec.GetServe() {
 		m.part = &shardPart{m: m}
@@ -130,15 +131,11 @@ func (m *mapTask) run(r *Result) {
 		return
 	}
 	m.task.noteWorkSaved()
-	if !m.spec.GetServe() {
-		if err := m.awaitObjects(m.tracker.Pending(), !m.tracker.Task().Whole); err != nil {
-			r.SetNotStarted(err)
-			return
-		}
-		m.runProcesses(nil, r)
+	if err := m.awaitObjects(m.tracker.Pending(), !m.tracker.Task().Whole); err != nil {
+		r.SetNotStarted(err)
 		return
 	}
-	newWarmTask(m).run(r)
+	m.runProcesses(nil, r)
 }
 
 // resume is run for a task whose current process an earlier agent has started.
@@ -229,12 +226,12 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 		m.slot.matchingReader().SetAdded(task.Index, task.AddedRecord)
 		m.slot.namingReader().SetAdded(task.Index, task.AddedRecord)
 	}
-	m.slot.outputs.followRecords(tracker)
+	m.outputs.followRecords(tracker)
 }
 
 // close reports the last answers. The write-ahead file stays until they are in the spool.
 func (m *mapTask) close(r *Result) {
-	m.slot.outputs.checkRecords(r)
+	m.outputs.checkRecords(r)
 	m.postponer.settle(r)
 	if r.succeeded() && m.tracker.Task().Whole {
 		m.tracker.ReportAll()
@@ -377,7 +374,7 @@ func (m *mapTask) beginRows(c *execution, seq uint64) {
 		p.Before = records.StampOf(p.Path)
 	}
 	m.collector = records.NewCollector(m.tracker, p, m.source())
-	m.slot.outputs.addProcess(c, m.offsets)
+	m.outputs.addProcess(c, m.offsets)
 	m.followRows()
 }
 
@@ -481,7 +478,7 @@ func (m *mapTask) hasPrinted() bool {
 
 // printsItsResult reports whether what the task has printed speaks for several records.
 func (m *mapTask) printsItsResult() bool {
-	return m.tracker.Len() > 1 && m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && m.rows.Rows == 0 && m.slot.outputs == nil &&
+	return m.tracker.Len() > 1 && m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && m.rows.Rows == 0 && m.outputs == nil &&
 		(m.task.Count == 1 || !m.spec.GetServe() && !m.slot.prep.reportsRows.Load()) && m.hasPrinted()
 }
 

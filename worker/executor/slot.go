@@ -39,6 +39,7 @@ import (
 	"github.com/volley-batch/volley/worker/taskfile"
 	"github.com/volley-batch/volley/worker/tasksocket"
 	"github.com/volley-batch/volley/worker/uvproject"
+	"github.com/volley-batch/volley/worker/warm"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -73,6 +74,7 @@ type Slot struct {
 	reader   recordReader    // nil: it is not a map
 	matching *dataset.Reader // see matchingReader
 	naming   *dataset.Reader // see namingReader
+	namingMu sync.Mutex      // for the outputs of the tasks of a warm program, which share naming
 
 	reads slotReads
 
@@ -80,7 +82,8 @@ type Slot struct {
 
 	warm *WarmProgram // nil: none runs
 	// lastWarmEnd is why the last warm program of prep has ended while the job still needed it; zero: none has.
-	lastWarmEnd warmEnd
+	lastWarmEnd  warmEnd
+	replacements warm.Replacements // of the processes of prep
 
 	// Of the current process.
 	current execution
@@ -110,7 +113,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 // Number identifies the slot to the supervisor.
 func (s *Slot) Number() int { return s.number }
 
-// Run runs the task and stores in r, which must be zero, how it ended.
+// Run runs the task and stores in r, which must be zero, how it ended. But see Overlap.
 func (s *Slot) Run(t *Task, r *Result) {
 	defer t.Metrics.Forget()
 	defer s.waits.NoteSlots(t.Permit)()
@@ -121,6 +124,10 @@ func (s *Slot) Run(t *Task, r *Result) {
 	s.workdir.Busy()
 	if err := s.prepareForJob(t); err != nil {
 		r.SetNotStarted(err)
+		return
+	}
+	if t.Prepared.data.Set != nil && t.Spec.GetSpace().GetMap().GetServe() {
+		newWarmRun(s, t, r).run(t)
 		return
 	}
 	defer s.removeDeadLink()
@@ -176,23 +183,23 @@ func (s *Slot) endWarm() {
 		return
 	}
 	w.end()
-	s.cleanUpWarm(w, new(selfreport.Report))
+	s.cleanUpWarm(w, new(selfreport.Report), w.session.AwaitParts)
 	if err := s.out.ExtendLast(); err != nil {
 		s.p.log.Error("cannot record the last output of a warm program", "job", w.exec.task.JobID, "error", err)
 	}
 }
 
 // cleanUpWarm reads the last lines of a process that has ended or could not start, adds its results to report,
-// and removes what it needed.
-func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report) {
+// and removes what it needed. awaitFiles blocks while its files are being read.
+func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report, awaitFiles func()) {
 	if w.pipes != nil {
 		w.pipes.Close()
 	}
 	s.sock.End(report)
 	s.sock.SetSession(nil)
-	w.session.AwaitParts() // they are in its directory
 	s.limitURLs.close()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
+	awaitFiles()
 	s.leaveDir(&w.exec)
 	s.workdir.CloseGuests(&w.guests)
 	s.warm = nil
@@ -212,6 +219,7 @@ func (s *Slot) makeRoom(t *Task) {
 		s.endWarm()
 	case w.isSuspectFor(t.Attempt):
 		s.endWarm()
+		s.replacements.NoteRetry()
 		s.lastWarmEnd = warmEnd{cause: "records have failed in it, and this is a retry"}
 	}
 	for _, w := range t.Displaced {
@@ -283,7 +291,7 @@ func (s *Slot) prepareForJob(t *Task) error {
 			return err
 		}
 	}
-	s.prep, s.lastWarmEnd = nil, warmEnd{}
+	s.prep, s.lastWarmEnd, s.replacements = nil, warmEnd{}, warm.Replacements{}
 	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
 	s.command.prep = t.Prepared
 	s.command.env.SetBase(t.Prepared.baseEnv)

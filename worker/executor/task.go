@@ -61,6 +61,8 @@ type Task struct {
 	AddedRecord string
 	// Records takes what ReportRecords is given; nil: nothing does.
 	Records RecordSink
+	// Overlap has further tasks for its warm program; nil: there are none.
+	Overlap Overlap
 	// Permit is held while a task of a job with limits runs. PermitDenied says why there will be none.
 	Permit       *limit.Reservation
 	PermitDenied error

@@ -237,6 +237,8 @@ func outputsOfAdopted(c execution) *saver.Outputs {
 
 // pathsOfRecord is called under mu.
 func (o *taskOutputs) pathsOfRecord(offset uint64) (outputpaths.Paths, error) {
+	o.slot.namingMu.Lock()
+	defer o.slot.namingMu.Unlock()
 	record := o.tracker.Record(offset)
 	point, err := o.reader.Point(record)
 	if err != nil {

@@ -16,7 +16,6 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"
-	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/supervisor"
 	"github.com/volley-batch/volley/worker/warm"
 )
@@ -46,6 +45,16 @@ const lastRowTimeout = time.Minute
 
 // stallTime is how long a program may look as if it waited for the worker, which waits for it, before a note says so.
 const stallTime = 5 * time.Second
+
+// lastPartTime is how long a program whose task is stopped may take to close its part and have it staged, before
+// it gets the signal. It is at most half of the job's grace.
+const lastPartTime = 5 * time.Second
+
+// exitMisconfigured is EX_CONFIG. With it a program that writes parts says that no record is to blame.
+const exitMisconfigured = 78
+
+// functionFile is among the inputs of a job that runs a Python function.
+const functionFile = ".volley-function/function.pickle"
 
 // Hints for programs that do not follow the protocol.
 const (
@@ -77,28 +86,21 @@ type warmHistory struct {
 	shapes    warm.RowShapes
 }
 
-// warmTask runs one task of a map with `serve` on the warm program of its slot. It starts that if there is none,
-// and again after each crash.
-type warmTask struct {
-	*mapTask
-	queue   *warm.Queue
-	source  *warmRecords // of queue
+// warmRun runs a task of a map with `serve` on the warm program of its slot, and those that the program draws
+// before all have ended. It starts the program if there is none, and again after each crash.
+type warmRun struct {
+	slot    *Slot
+	tasks   *warmTasks
 	history *warmHistory
 	lines   bool // the program uses standard input and output
-	report  selfreport.Report
-	// note tells the user something while the task runs.
+	// note tells the user something while the tasks run.
 	note func(text string)
-	// hadLateRow is set if one of flushProbes has found a row waiting during this task.
-	hadLateRow bool
 	// probedSince is when the program got the record that it held at the last probe.
 	probedSince time.Time
-	// hasUnchecked is set if a line counts as a row, although the end of its process has not confirmed that.
-	hasUnchecked bool
-	// crash is the cause of the first crash after which this task has started the program again; empty: none.
-	crash string
-	// What the program has used during this task.
-	cpuTime   time.Duration
-	peakBytes int64
+	// stopReason is that of the first task that was stopped on the current process; nil: none was. stopNews gets a
+	// value for each.
+	stopReason atomic.Pointer[string]
+	stopNews   chan struct{}
 }
 
 // processEnd is why a process ended during a task.
@@ -111,6 +113,8 @@ type processEnd struct {
 	probed bool
 	// checked: its input was closed after its last row, to see whether a line too many comes.
 	checked bool
+	// replaced: it was told to end because it had failed record after record.
+	replaced bool
 }
 
 // describe is for the task that starts the next process.
@@ -118,6 +122,8 @@ func (e *processEnd) describe() warmEnd {
 	switch {
 	case e.status.Wrong != nil:
 		return warmEnd{cause: "it wrote a wrong line", isCrash: true}
+	case e.replaced:
+		return warmEnd{cause: "it failed record after record, so those are tried in a new process"}
 	case e.Outcome == volleyv1.Outcome_OUTCOME_KILLED && !e.checked:
 		return warmEnd{cause: "its task was stopped"}
 	case e.checked:
@@ -126,6 +132,25 @@ func (e *processEnd) describe() warmEnd {
 		return warmEnd{cause: "its input was closed because no row came"}
 	}
 	return warmEndOf(&e.Result)
+}
+
+func (e *processEnd) isClean() bool { return e.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED }
+
+// failure is the result of a task that ends unfinished with the process.
+func (e *processEnd) failure() Result {
+	r := e.Result
+	if e.isClean() {
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	}
+	return r
+}
+
+// explain returns the reason of such a task. That is shown with its exit code, and retry rules match its beginning.
+func (e *processEnd) explain(what, line string) string {
+	if e.Reason != "" && !e.isClean() {
+		return e.Reason + "; " + what
+	}
+	return strings.TrimSuffix(what+": "+line, ": ")
 }
 
 // recordError is the error of a record on which the process ended. line is the last of its standard error.
@@ -141,120 +166,90 @@ func (e *processEnd) recordError(line string) string {
 	return describeFailure(&e.Result, line)
 }
 
-func newWarmTask(m *mapTask) *warmTask {
-	history := &m.task.job.warmHistory
-	done, _ := m.tracker.Counts()
-	if done > 0 || len(m.spec.GetData().GetEarlierRows()) > 0 {
-		history.hasWorked.Store(true)
+// newWarmRun returns the run that begins with t, and stores in r how the last of its tasks ended.
+func newWarmRun(s *Slot, t *Task, r *Result) *warmRun {
+	x := &warmRun{
+		slot: s, tasks: &warmTasks{slot: s, last: r, since: time.Now()}, history: &t.job.warmHistory,
+		lines: t.Spec.GetSpace().GetMap().GetServeLines(), stopNews: make(chan struct{}, 1),
 	}
-	queue, source := newWarmQueue(m, history.hasWorked.Load())
-	return &warmTask{mapTask: m, queue: queue, source: source, history: history, lines: m.spec.GetServeLines(), note: m.writeStallNote}
+	// The readers of a slot know one added record, and a crawl gives up its process for a pause of one site.
+	if !x.lines && t.Spec.GetSpace().GetMap().GetGrow() == nil && t.job.crawlLimit == "" {
+		x.tasks.overlap = t.Overlap
+	}
+	x.note = func(text string) { x.tasks.oldest().writeStallNote(text) }
+	return x
 }
 
-// run stores in r how the task ended. What became of single records is in the tracker.
-func (x *warmTask) run(r *Result) {
-	s, t := x.slot, x.task
-	began := time.Now()
-	if s.warm != nil && s.out.Continue(t.outputRef()) != nil {
-		s.endWarm() // the next process waits until the output can begin
-	}
-	if w := s.warm; w != nil && w.exec.ownDir {
-		if err := s.workdir.AddGuest(&w.guests, w.exec.attemptDir, t.JobID, t.Size, t.Index, t.Attempt); err != nil {
-			s.p.log.Warn("cannot record the working directory of a task", "job", t.JobID, "index", t.Index, "error", err)
-		}
-	}
-	s.out.KeepOpen()
-	x.serve(r)
-	if s.warm != nil {
-		if _, failed := x.tracker.Counts(); failed > 0 {
-			s.warm.noteFailedRecord(t.Attempt)
-		}
-		s.sock.TakeReport(&x.report)
-		x.addUsage(s.warm.usage.measure(int(s.warm.pid.Load())))
-	}
-	if s.out.StopKeepingOpen(); r.Lost && s.out.IsOpen() {
-		s.closeOutput(&execution{task: t, index: t.Index}, r, true)
-	}
-	s.endKeptOutput(t, r)
-	r.StartedAt, r.Duration = began, time.Since(began)
-	r.CPUMillis, r.PeakKiB = uint64(x.cpuTime.Milliseconds()), uint64(x.peakBytes)>>10
-	if r.Outcome != volleyv1.Outcome_OUTCOME_DEVICE_FAILED {
-		var usage Result
-		usage.Duration = r.Duration
-		endDevices(s.p.cfg.Devices, t, t.Index, &usage)
-		r.gpu = usage.gpu
-	}
-	if x.hadLateRow && r.succeeded() && !x.history.flushes.Load() {
-		r.addReason(lateRowHint)
-	}
-	if x.hasUnchecked {
-		r.addReason(uncheckedWarning)
-	}
-	x.report.Remark(x.queue.Warning())
-	if x.source.hadNonUTF8Name {
-		x.report.Remark(nonUTF8Warning)
-	}
-	r.setSelfReport(&x.report, t)
-	if !r.succeeded() {
+// run returns when all tasks have ended. What became of single records is in their trackers.
+func (x *warmRun) run(first *Task) {
+	s, tasks := x.slot, x.tasks
+	if tasks.add(first) == nil {
 		return
 	}
-	x.judgeRecords(r)
-	if x.crash != "" { // last, since retry rules match the beginning of a reason
-		r.addReason(restartNote + x.crash)
+	if tasks.beginLog() != nil {
+		s.endWarm() // the next process waits until the output can begin
 	}
-}
-
-func (x *warmTask) addUsage(cpuTime time.Duration, peakBytes int64) {
-	x.cpuTime, x.peakBytes = x.cpuTime+cpuTime, max(x.peakBytes, peakBytes)
-}
-
-// serve returns when all records are answered, or r says why not.
-func (x *warmTask) serve(r *Result) {
-	s, t := x.slot, x.task
-	for !x.queue.IsComplete() {
+	tasks.end((*warmTask).hasEnded, Result{})
+	for len(tasks.open) > 0 {
 		isNew := s.warm == nil
 		if isNew {
 			if err := x.start(); err != nil {
-				if r.Lost = errors.Is(err, supervisor.ErrLeaving); !r.Lost {
+				r := Result{Lost: errors.Is(err, supervisor.ErrLeaving)}
+				if !r.Lost {
 					r.SetNotStarted(err)
 				}
+				tasks.endAll(r)
 				return
 			}
 		}
-		t.MarkStarted()
-		end := x.serveWithProcess(s.warm)
-		if err := x.queue.Err(); err != nil {
-			s.endWarm() // it may hold records
-			r.Outcome, r.Reason = volleyv1.Outcome_OUTCOME_FAILED, err.Error()
-			if t.IsStopped() {
-				r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
-			}
-			return
-		}
-		if end == nil {
-			return
-		}
-		if t.Objects != nil {
-			t.Objects.NextProcess()
-		}
-		r.Seq, s.lastWarmEnd = max(r.Seq, end.Seq), end.describe()
-		if x.queue.IsComplete() && end.status.Wrong == nil && !end.droppedRows {
-			return
-		}
-		if x.giveUp(end, isNew) {
-			end.Seq = r.Seq
-			*r = end.Result
-			return
+		if end := x.serveWithProcess(s.warm); end != nil {
+			x.settleTasks(end, isNew)
 		}
 	}
 }
 
+// settleTasks ends the tasks that do not go on after the end of a process. isNew says that this run has started it.
+func (x *warmRun) settleTasks(end *processEnd, isNew bool) {
+	tasks := x.tasks
+	tasks.seq, x.slot.lastWarmEnd = max(tasks.seq, end.Seq), end.describe()
+	line := tasks.oldest().lastErrorLine()
+	rowsCount := end.status.Wrong == nil && !end.droppedRows
+	tasks.end(func(t *warmTask) bool { return t.queue.Err() != nil || rowsCount && t.hasEnded() }, Result{})
+	wasStopped := x.stopReason.Load() != nil
+	if wasStopped {
+		tasks.end(func(t *warmTask) bool { return t.task.IsStopped() }, end.Result)
+	}
+	if len(tasks.open) == 0 {
+		return
+	}
+	wasWanted := (wasStopped || end.replaced) && !end.Lost && rowsCount
+	if !wasWanted && x.giveUp(end, line, isNew) {
+		tasks.endAll(end.failure())
+		return
+	}
+	// One that exits in order after some records has not failed on the next.
+	blame := !wasWanted && (!end.isClean() || !end.status.HasAnswered)
+	for _, t := range slices.Clone(tasks.open) {
+		broken := t.takeBack(end.recordError(line), blame)
+		if broken && t.queue.Err() == nil {
+			r := end.failure()
+			r.Reason = end.explain(t.describeBroken(), line)
+			if end.isClean() || end.status.Wrong != nil {
+				r.Reason += "; " + x.protocolHint()
+			}
+			tasks.end(func(other *warmTask) bool { return other == t }, r)
+		}
+	}
+	tasks.end((*warmTask).hasEnded, Result{})
+}
+
 // start starts the program in the slot.
-func (x *warmTask) start() (err error) {
-	s, t := x.slot, x.task
+func (x *warmRun) start() (err error) {
+	s, t := x.slot, x.tasks.oldest().task
 	if s.sock == nil {
 		return errors.New("this worker has no socket for its tasks")
 	}
+	s.out.KeepOpen() // the log of a task has all its processes
 	w := newWarmProgram(t)
 	w.session.Clock = &s.waits.Clock
 	w.exec = execution{task: t, index: t.Index, count: t.Count, socket: s.sock.Path, needsPID: true}
@@ -266,7 +261,7 @@ func (x *warmTask) start() (err error) {
 			if cause := s.unreachableProgramRemark(c, &r); cause != "" {
 				err = fmt.Errorf("%w: %s", err, cause)
 			}
-			s.cleanUpWarm(w, &x.report)
+			s.cleanUpWarm(w, &x.tasks.notes.report, w.session.AwaitParts)
 		}
 	}()
 	s.sock.Begin(false)
@@ -275,13 +270,16 @@ func (x *warmTask) start() (err error) {
 		return err
 	}
 	if s.prep.data.files && !s.prep.FetchesObjects() {
-		c.runs = []sharding.Run{{Count: x.spec.GetData().GetRecords()}} // its sandbox must show those of later tasks too
+		c.runs = []sharding.Run{{Count: t.Spec.GetSpace().GetMap().GetData().GetRecords()}} // its sandbox must show those of later tasks too
 	}
 	if err := s.buildCommand(c); err != nil {
 		return err
 	}
-	s.spec.Timeout = 0 // it is for each record
 	s.setUpSession(w, t)
+	if x.tasks.overlap != nil {
+		w.session.Draws, w.session.Replacements = fillsBatches(t), &s.replacements
+	}
+	s.spec.Timeout = 0 // it is for each record
 	if !x.lines {
 		s.sock.SetSession(w.session)
 	} else if err := x.usePipes(w); err != nil {
@@ -294,7 +292,7 @@ func (x *warmTask) start() (err error) {
 	if w.proc, err = s.launcher.start(); err != nil {
 		return err
 	}
-	c.task = &Task{JobID: t.JobID, Lease: t.Lease} // t is reused; these name the files of the process
+	c.task = &Task{JobID: t.JobID, Lease: t.Lease, Attempt: t.Attempt} // t is reused; these name the files of the process
 	w.pid.Store(int64(w.proc.pid()))
 	runner.LeaveCPU() // which Wait cannot do for this thread
 	s.p.wg.Go(w.wait)
@@ -302,23 +300,31 @@ func (x *warmTask) start() (err error) {
 	return nil
 }
 
+// fillsBatches reports whether a batch may have records of several tasks. A job that sets only `shard` has chosen
+// its largest batch. A function that takes single items asks for many only to save messages, however long they take.
+func fillsBatches(t *Task) bool {
+	m := t.Spec.GetSpace().GetMap()
+	return m.GetBatch() > 0 || m.GetShard().GetRows()+m.GetShard().GetBytes() == 0 && !t.Prepared.hasInput(functionFile)
+}
+
 // tellRestart says why the program is started again, if it is: that costs the loading of a model, and the records
 // that it held are repeated. The task's output must have begun.
-func (x *warmTask) tellRestart() {
+func (x *warmRun) tellRestart() {
 	last := x.slot.lastWarmEnd
 	if last.cause == "" {
 		return
 	}
 	x.slot.lastWarmEnd = warmEnd{}
-	x.writeNote(restartNote + last.cause)
-	x.stderrFrom = x.stderrSize() // the note is not the program's last message
+	t := x.tasks.oldest()
+	t.writeNote(restartNote + last.cause)
+	t.stderrFrom = t.stderrSize() // the note is not the program's last message
 	if last.isCrash {
-		x.crash = cmp.Or(x.crash, last.cause)
+		x.tasks.notes.crash = cmp.Or(x.tasks.notes.crash, last.cause)
 	}
 }
 
 // usePipes changes the command so that records come on its standard input.
-func (x *warmTask) usePipes(w *WarmProgram) (err error) {
+func (x *warmRun) usePipes(w *WarmProgram) (err error) {
 	spec := &x.slot.spec
 	w.session.ShareShapes(&x.history.shapes)
 	if w.pipes, err = warm.OpenPipes(w.session, filepath.Dir(x.slot.sock.Path)); err != nil {
@@ -334,26 +340,128 @@ func (x *warmTask) usePipes(w *WarmProgram) (err error) {
 	return nil
 }
 
-// serveWithProcess gives the records to w until the queue has ended, and returns nil, or until the process has ended.
-func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
-	s, t := x.slot, x.task
-	beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
-	t.setOnStop(w.proc.stop, w.proc.kill)
-	defer t.setOnStop(nil, nil)
-	s.outputs.addProcess(&w.exec, nil)
-	w.session.Begin(x.queue)
+// attach gives the records of a task to w. A stop of the task stops w, since nothing else ends a call that hangs.
+func (x *warmRun) attach(t *warmTask, w *WarmProgram) {
+	t.task.setOnStop(func(reason string) {
+		x.stopReason.CompareAndSwap(nil, &reason)
+		if w.session.StagePart == nil { // else it first closes its part
+			w.proc.stop(reason)
+		}
+		select {
+		case x.stopNews <- struct{}{}:
+		default:
+		}
+	}, w.proc.kill)
+	t.beginOn(w)
+}
+
+// turnOverTasks ends the tasks that a program on the socket has answered, and draws as many as it wants. It returns
+// after what time it must be called again.
+func (x *warmRun) turnOverTasks(w *WarmProgram) time.Duration {
+	for {
+		st := w.session.Status()
+		if st.Wrong != nil || x.stopReason.Load() != nil {
+			return forever
+		}
+		x.tasks.endQueues(w.session.TakeEnded())
+		if len(x.tasks.open) == 0 || x.tasks.overlap == nil {
+			return forever
+		}
+		if !st.WantsMore {
+			if st.Idle && w.session.Clock.Now().Sub(st.Since) >= stallTime {
+				w.session.SettleFailures()
+			}
+			return forever
+		}
+		next, wait := x.tasks.overlap.Draw()
+		switch {
+		case next != nil:
+			if t := x.tasks.add(next); t != nil {
+				x.attach(t, w)
+			}
+		case wait > 0:
+			return wait
+		default:
+			w.goOnWithoutTask()
+			return forever
+		}
+	}
+}
+
+// awaitLastPart lets a program that is to be stopped save what it has computed.
+func (x *warmRun) awaitLastPart(w *WarmProgram) {
+	timer := time.NewTimer(min(lastPartTime, Grace(x.tasks.oldest().task.Spec)/2))
+	defer timer.Stop()
+	for w.session.Status().Computed > 0 {
+		w.session.Flush()
+		select {
+		case <-w.session.Changed():
+		case <-w.exited:
+			return
+		case <-timer.C:
+			return
+		}
+	}
+}
+
+// awaitFiles blocks while outputs or parts of a process that has ended are being read. It gives up the parts
+// when all tasks are stopped.
+func (x *warmRun) awaitFiles(w *WarmProgram) {
+	for _, t := range x.tasks.open {
+		t.outputs.awaitRecords()
+	}
+	if w.session.StagePart == nil {
+		return
+	}
+	staged := make(chan struct{})
+	go func() {
+		defer close(staged)
+		w.session.AwaitParts()
+	}()
+	for {
+		if !slices.ContainsFunc(x.tasks.open, func(t *warmTask) bool { return !t.task.IsStopped() }) {
+			w.session.CancelParts()
+		}
+		select {
+		case <-staged:
+			return
+		case <-x.stopNews:
+		}
+	}
+}
+
+// serveWithProcess gives the records to w until all tasks have ended, and returns nil, or until the process has ended.
+func (x *warmRun) serveWithProcess(w *WarmProgram) *processEnd {
+	s := x.slot
+	x.stopReason.Store(nil)
+	x.tasks.beginDevices(w)
+	for _, t := range x.tasks.open {
+		x.attach(t, w)
+	}
 	var (
 		timedOut time.Duration
 		probedAt time.Time
 		stopping bool
 		checking bool // its input is closed, to see whether a line too many comes
-		stopped  = t.Stopped()
+		replaced bool
+		granted  <-chan struct{}
 		timer    = time.NewTimer(time.Hour)
 	)
 	defer timer.Stop()
+	if x.tasks.overlap != nil {
+		granted = x.tasks.overlap.Granted()
+	}
 	for {
+		nextTurn := forever
+		if !x.lines && !stopping && !isClosed(w.exited) {
+			nextTurn = x.turnOverTasks(w)
+		}
+		if len(x.tasks.open) == 0 {
+			return nil
+		}
 		st := w.session.Status()
-		if st.WantsMore && st.Holds == 0 {
+		st.Ended = st.Ended && x.lines // the next turn takes the others
+		if st.Spoilt {
 			w.session.Flush()
 		}
 		if x.lines && st.HasAnswered && probedAt.IsZero() {
@@ -362,10 +470,18 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 		limit, probe := x.waitLimit(st, !probedAt.IsZero())
 		switch left := limit - w.session.Clock.Now().Sub(st.Since); {
 		case stopping:
-		case st.Wrong != nil || t.IsStopped():
+		case x.stopReason.Load() != nil:
 			stopping = true
 			w.session.Halt()
-			w.proc.stop("it does not follow the protocol") // a stopped task has given its reason first
+			x.awaitLastPart(w)
+			w.proc.stop(*x.stopReason.Load())
+		case st.Wrong != nil:
+			stopping = true
+			w.session.Halt()
+			w.proc.stop("it does not follow the protocol")
+		case st.Spoilt && st.Computed == 0:
+			stopping, replaced = true, true
+			w.end()
 		case st.Ended && st.InDoubt && st.RepeatsID: // a log line with the id is rare, so the check is short
 			checking, stopping = true, true
 			w.end()
@@ -377,6 +493,7 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 			}
 		case st.Ended && probedAt.IsZero() && !checking && !st.InDoubt:
 			w.session.Finish()
+			x.tasks.endAll(Result{})
 			return nil
 		case st.Ended:
 			stopping = true
@@ -390,7 +507,7 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 				x.noteStall(w, st)
 				left = min(left, stallTime/2) // the session does not tell when a stall begins
 			}
-			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout, askTimeout)))
+			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout, askTimeout), nextTurn))
 		case probe:
 			probedAt, x.probedSince = w.session.Clock.Now(), st.Since
 			w.session.End()
@@ -403,20 +520,20 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 		select {
 		case <-w.session.Changed():
 		case <-timer.C:
-		case <-stopped:
-			stopped = nil
+		case <-x.stopNews:
+		case <-granted:
 		case <-w.hasPID:
-			beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
+			x.tasks.beginDevices(w)
 		case <-w.exited:
 			end := x.collectEnd(w, timedOut, probedAt)
-			end.checked = checking
+			end.checked, end.replaced = checking, replaced
 			return end
 		}
 	}
 }
 
 // noteStall tells the user if the program seems to wait for the worker in vain. It may only be slow, and goes on.
-func (x *warmTask) noteStall(w *WarmProgram, st warm.Status) {
+func (x *warmRun) noteStall(w *WarmProgram, st warm.Status) {
 	note, isStalled := w.stallNote, w.session.Clock.Now().Sub(st.Since) >= stallTime
 	switch {
 	case st.InDoubt && isStalled:
@@ -433,7 +550,7 @@ func (x *warmTask) noteStall(w *WarmProgram, st warm.Status) {
 }
 
 // waitLimit returns how long the program may stay as it is. With probe, its input is closed after that time.
-func (x *warmTask) waitLimit(st warm.Status, probed bool) (limit time.Duration, probe bool) {
+func (x *warmRun) waitLimit(st warm.Status, probed bool) (limit time.Duration, probe bool) {
 	timeout := x.slot.prep.timeout
 	switch {
 	case st.Ended && st.InDoubt: // it may still be working on the last record
@@ -462,34 +579,38 @@ const forever = 100 * 365 * 24 * time.Hour
 
 // collectEnd takes the last answers of a process that has ended, and says how it ended. timedOut is the limit
 // that it has exceeded; 0: none.
-func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt time.Time) *processEnd {
-	s, t := x.slot, x.task
+func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt time.Time) *processEnd {
+	s, t := x.slot, x.tasks.oldest().task
 	w.session.Halt()
 	end := &processEnd{probed: !probedAt.IsZero()}
 	end.setExit(&w.exit.Result)
 	s.awaitSharedSignal(t, &end.Result)
 	end.addCause(s.unreachableProgramRemark(&w.exec, &end.Result)) // while its directory is there
-	s.cleanUpWarm(w, &x.report)
+	s.cleanUpWarm(w, &x.tasks.notes.report, func() { x.awaitFiles(w) })
+	for _, open := range x.tasks.open {
+		open.task.setOnStop(nil, nil)
+	}
+	wasStopped := x.stopReason.Load() != nil
 	end.status = w.session.Status()
 	if took := int64(end.status.Since.Sub(x.probedSince)); end.probed && end.status.Holds == 0 && took > x.history.slowRow.Load() {
 		x.history.slowRow.Store(took) // if another slot overwrites it, that costs one more probe
 	}
 	end.Seq, end.Lost = w.exit.seq, w.exit.lost || w.waitErr != nil
-	x.addUsage(w.usage.update(w.exit.CPUTime, w.exit.PeakMemoryBytes))
+	x.tasks.addUsage(w.usage.update(w.exit.CPUTime, w.exit.PeakMemoryBytes))
 	switch st := &end.status; {
 	case !st.Unconfirmed || errors.Is(st.Wrong, warm.ErrExtraLine):
-	case t.IsStopped() || end.Lost:
+	case wasStopped || end.Lost:
 		w.session.DropDoubtful()
 		end.droppedRows = true
 	case st.InDoubt && st.Holds > 0:
 		w.session.DropDoubtful() // nothing can confirm their order any more
 		st.Wrong = fmt.Errorf("it ended before its rows could be checked; perhaps %w", warm.ErrExtraLine)
 	case !end.succeeded() && !st.RepeatsID: // it may have died between a log line and its row, or only of the end of its input
-		x.hasUnchecked = true
+		x.tasks.notes.hasUnchecked = true
 	}
 	w.session.Finish()
 	switch {
-	case end.Lost || t.IsStopped():
+	case end.Lost || wasStopped:
 		end.Outcome = volleyv1.Outcome_OUTCOME_KILLED
 		return end
 	case end.status.Wrong != nil:
@@ -503,7 +624,7 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 		return end
 	case !probedAt.IsZero() && end.status.HasAnswered && end.status.Since.Sub(probedAt) < flushTime:
 		x.history.lateRows.Add(1)
-		x.hadLateRow = true
+		x.tasks.notes.hadLateRow = true
 	case !probedAt.IsZero() && end.status.HasAnswered:
 		x.history.flushes.Store(true)
 	}
@@ -514,67 +635,35 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	return end
 }
 
-// describeBroken says why the program counts as broken. It is also the error of the records that have not run.
-func (x *warmTask) describeBroken() string {
-	if err := x.queue.Err(); err != nil {
-		return err.Error()
+func (x *warmRun) protocolHint() string {
+	if x.lines {
+		return linesHint
 	}
-	inARow, unproven := x.queue.CrashesInARow()
-	var names []string
-	for _, c := range unproven {
-		names = append(names, x.reader.Describe(x.tracker.Record(c.Offset)))
-	}
-	list := strings.Join(names, ", ")
-	if len(names) < inARow { // the others have their own errors
-		list = "lastly " + list
-	}
-	return fmt.Sprintf("the program seems broken, so the rest of the shard has not run: %d records in a row failed alone (%s)", inARow, list)
+	return socketHint
 }
 
-// giveUp takes the records back from a process that has ended, and reports whether the task ends with it. Then
-// end is the task's result. isNew says that the process was started for this task.
-func (x *warmTask) giveUp(end *processEnd, isNew bool) bool {
+// giveUp reports whether all tasks end with a process, since no record is to blame, and then sets end.Reason. line is
+// the last of its standard error.
+func (x *warmRun) giveUp(end *processEnd, line string, isNew bool) bool {
 	st := &end.status
-	if end.Lost || end.Outcome == volleyv1.Outcome_OUTCOME_KILLED || end.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED ||
-		end.Outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED {
-		return true
-	}
-	clean := end.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED
-	line := x.lastErrorLine()
-	// The reason of a task is shown with its exit code, and retry rules match its beginning.
-	reason := func(what string) string {
-		if end.Reason != "" && !clean {
-			return end.Reason + "; " + what
-		}
-		return strings.TrimSuffix(what+": "+line, ": ")
-	}
-	hint := socketHint
-	if x.lines {
-		hint = linesHint
-	}
 	switch {
+	case end.Lost, end.Outcome == volleyv1.Outcome_OUTCOME_KILLED, end.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED,
+		end.Outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED:
 	case int(x.history.lateRows.Load()) >= len(flushProbes) && !x.history.flushes.Load():
 		end.Reason = flushHint
 	case errors.Is(st.Wrong, warm.ErrRowOrder): // records that come alone would hide it, at a start for each batch
 	case st.Wrong != nil && (st.Holds == 0 || !st.HasAsked), errors.Is(st.Wrong, warm.ErrExtraLine),
 		end.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && (st.Holds == 0 || !st.HasAsked):
-		end.Reason += "; " + hint
+		end.Reason += "; " + x.protocolHint()
 	case isNew && !st.HasAnswered && (st.Holds == 0 || !st.HasAsked):
-		if end.Reason = reason("the program ended before it took a record"); clean {
-			end.Reason += "; " + hint
+		end.Reason = end.explain("the program ended before it took a record", line)
+		if end.isClean() {
+			end.Reason += "; " + x.protocolHint()
 		}
+	case end.ExitCode == exitMisconfigured && writesParts(x.tasks.oldest().task.Spec):
+		end.Reason = joinReasons(end.Reason, line)
 	default:
-		// One that exits in order after some records has not failed on the next.
-		if broken := x.queue.TakeBack(end.recordError(line), !clean || !st.HasAnswered); !broken {
-			return false
-		}
-		end.Reason = reason(x.describeBroken())
-		if clean || st.Wrong != nil {
-			end.Reason += "; " + hint
-		}
-	}
-	if clean {
-		end.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+		return false
 	}
 	return true
 }

@@ -37,15 +37,18 @@ func (p stoppedProcess) stop(reason string) {
 	runtime.Goexit()
 }
 
+func runOfTwoRecords(task *Task) *warmRun {
+	s := &Slot{p: &Processes{cfg: &Config{Devices: &devices.Manager{}}}, prep: &Prepared{}}
+	t := &warmTask{mapTask: &mapTask{slot: s, task: task}, queue: warm.NewQueue(emptyRecords{}, []sharding.Run{{Count: 2}}, 0, false)}
+	return &warmRun{slot: s, tasks: &warmTasks{slot: s, open: []*warmTask{t}}, history: &warmHistory{}}
+}
+
 // TestProgramThatStopsAsking has no timeout while it holds a record. That must not outlast its answer.
 func TestProgramThatStopsAsking(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		task, proc := &Task{}, stoppedProcess{reason: make(chan string)}
-		x := &warmTask{
-			mapTask: &mapTask{slot: &Slot{p: &Processes{cfg: &Config{Devices: &devices.Manager{}}}, prep: &Prepared{}}, task: task},
-			queue:   warm.NewQueue(emptyRecords{}, []sharding.Run{{Count: 2}}, 0, false), history: &warmHistory{},
-		}
+		x := runOfTwoRecords(task)
 		var notes []string
 		x.note = func(text string) { notes = append(notes, text) }
 		w := newWarmProgram(task)
@@ -94,7 +97,7 @@ func TestProgramThatSkipsARecordIsProbed(t *testing.T) {
 		{probed: true, want: askTimeout},
 		{timeout: time.Minute, want: time.Minute},
 	} {
-		x := &warmTask{mapTask: &mapTask{slot: &Slot{prep: &Prepared{timeout: tc.timeout}}}, history: &warmHistory{}, lines: true}
+		x := &warmRun{slot: &Slot{prep: &Prepared{timeout: tc.timeout}}, history: &warmHistory{}, lines: true}
 		x.history.flushes.Store(true)
 		x.history.slowRow.Store(int64(tc.slowRow))
 		for _, answered := range []bool{true, false} { // the second process gets the record first
@@ -125,10 +128,7 @@ func TestWarmProgramDoesNotTimeOutWhileItWaitsForAPermit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		task, proc := &Task{}, stoppedProcess{reason: make(chan string)}
-		x := &warmTask{
-			mapTask: &mapTask{slot: &Slot{p: &Processes{cfg: &Config{Devices: &devices.Manager{}}}, prep: &Prepared{}}, task: task},
-			queue:   warm.NewQueue(emptyRecords{}, []sharding.Run{{Count: 2}}, 0, false), history: &warmHistory{},
-		}
+		x := runOfTwoRecords(task)
 		w := newWarmProgram(task)
 		w.proc, w.session.Clock = proc, new(clock.Pausable)
 		w.session.Clock.SetPaused(true)

@@ -77,10 +77,19 @@ func (w *WarmProgram) noteFailedRecord(attempt uint32) {
 	}
 }
 
-// isSuspectFor reports whether it has failed records in an earlier attempt than this, of any task. The cause may
-// be its own state, such as a lost device, and then a retry in it would be none.
+// isSuspectFor reports whether it has failed records in an earlier attempt than this, of any task, and the cause may
+// be its own state, such as a lost device. Then a retry in it would be none.
 func (w *WarmProgram) isSuspectFor(attempt uint32) bool {
-	return w.failedAttempt != 0 && w.failedAttempt < attempt
+	return w.failedAttempt != 0 && w.failedAttempt < attempt && w.session.IsUnfitForRetry()
+}
+
+// goOnWithoutTask ends all waiting for records that no task will bring now.
+func (w *WarmProgram) goOnWithoutTask() {
+	w.session.NoMore()
+	w.session.SettleFailures()
+	if st := w.session.Status(); st.WantsMore && st.Holds == 0 {
+		w.session.Flush()
+	}
 }
 
 // Dismiss has its slot end it, as soon as that has no task.

@@ -254,6 +254,16 @@ func (s *Store) recordAttempt(ref Ref, e entry) error {
 	return s.index.append(&r)
 }
 
+// AddSilent records an attempt that has ended without output, and was never begun in a slot.
+func (s *Store) AddSilent(ref Ref) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return ErrClosed
+	}
+	return s.recordAttempt(ref, entry{})
+}
+
 // Flush writes the records of ended attempts and the start positions of running ones, without syncing.
 // Their output then survives a crash of this process.
 func (s *Store) Flush() error {
