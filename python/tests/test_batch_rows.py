@@ -138,6 +138,15 @@ def test_unusable_result(result, message):
         to_rows(THREE, result, ["id"], "pandas")
 
 
+def test_predictions_may_be_the_labels_in_another_order():
+    records = Records(range(3), pa.table({"text": ["a", "b", "c"], "label": [3, 8, 1]}))
+    assert to_rows(records, {"label": [8, 3, 1], "score": [1, 1, 1]}, ["text", "label"]).table["label"].to_pylist() == [8, 3, 1]
+
+
+def test_missing_values_of_pandas_are_null():
+    assert store(["a", np.nan, pd.NA])["out"].to_pylist() == ["a", None, None]
+
+
 def test_several_rows_or_none():
     result = {"box": [np.ones((2, 4), "f4"), [], None], "count": [2, 0, 0]}
     rows = to_rows(THREE, result, ["id"], explode=["box"])

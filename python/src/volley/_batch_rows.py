@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -15,6 +14,8 @@ from ._columns import copy_column, is_list, to_arrow, to_numpy, to_pandas
 from ._exit import UnusableResult
 
 _ADVICE_ON_ORDER = "return a row for each record, in the order of the batch"
+# Columns that no model predicts, and how many different values of any other do not change places by chance.
+_KEY_COLUMNS, _MIN_MOVED_VALUES = ("id", "file", "__key__"), 6
 
 
 class Records(NamedTuple):
@@ -138,20 +139,30 @@ def is_same_value(one: Any, other: Any) -> bool:
 
 
 def _check_order(source: pa.Table, new: dict[str, pa.Array], passed_on: dict[str, pa.Array]) -> None:
-    """Refuse a result with a column of the batch in another order, unless a column of unique values shows the right one."""
-    moved = None
-    for name, column in (new | passed_on).items() if new.keys() & source.column_names else ():
-        if name in source.column_names and not pa.types.is_nested(column.type):
-            before, after = source[name].to_pylist(), column.to_pylist()
-            with contextlib.suppress(TypeError):  # the source has lists
-                counts = collections.Counter(before)
-                if before == after and len(counts) == len(before):
-                    return
-                is_flag = counts.keys() <= {0, 1, None}  # which may have been negated
-                if before != after and not is_flag and counts == collections.Counter(after):
-                    moved = name
-    if moved is not None:
-        raise UnusableResult(f"the column {moved!r} has the values of the batch in another order: {_ADVICE_ON_ORDER}, or rename the column")
+    """Refuse a result that has columns of the batch in another order.
+
+    Predicted labels that replace the source's may be those in another order by chance, so one such column proves little.
+    """
+    returned = new | passed_on
+    names = [name for name in source.column_names if name in returned and _is_flat(returned[name]) and _is_flat(source[name])]
+    if new.keys().isdisjoint(names):
+        return
+    moved = {}
+    for name in names:
+        before, after = source[name].to_pylist(), returned[name].to_pylist()
+        counts = collections.Counter(before)
+        if before == after and len(counts) == len(before):
+            return
+        if before != after and counts == collections.Counter(after):
+            moved[name] = len({old for old, now in zip(before, after, strict=True) if old != now})
+    is_whole_batch = new.keys() > set(source.column_names) and len(moved) == len(names)
+    for name, count in moved.items():
+        if is_whole_batch or len(moved) > 1 or name in _KEY_COLUMNS or count >= max(_MIN_MOVED_VALUES, source.num_rows / 2):
+            raise UnusableResult(f"the column {name!r} has the values of the batch in another order: {_ADVICE_ON_ORDER}, or rename it")
+
+
+def _is_flat(column: pa.Array | pa.ChunkedArray) -> bool:
+    return not pa.types.is_nested(getattr(column.type, "storage_type", column.type))
 
 
 def _explode_columns(columns: dict[str, pa.Array], names: Sequence[str]) -> tuple[pa.Table, list[int]]:

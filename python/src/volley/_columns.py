@@ -28,7 +28,9 @@ def _is_number(kind: pa.DataType) -> bool:
 
 def copy_column(column: pa.Array | pa.ChunkedArray) -> pa.Array:
     """Return one array that shares no memory: the original may be overwritten, or be a slice of something large."""
-    return pa.concat_arrays(column.chunks or [pa.nulls(0, column.type)] if isinstance(column, pa.ChunkedArray) else [column])
+    chunks = column.chunks if isinstance(column, pa.ChunkedArray) else [column]
+    copy = pa.concat_arrays(chunks or [pa.nulls(0, column.type)])
+    return copy.cast(_to_nullable_type(copy.type)) if copy.null_count else copy
 
 
 def to_numpy(column: pa.Array | pa.ChunkedArray) -> Any:
@@ -115,8 +117,7 @@ def to_arrow(values: Any) -> pa.Array:
         values = values.to_arrow()
     if isinstance(values, pa.Array | pa.ChunkedArray):
         if not isinstance(values.type, pa.FixedShapeTensorType) or values.null_count:
-            column = copy_column(values)
-            return column.cast(to_nullable_type(column.type)) if column.null_count else column
+            return copy_column(values)
         values = to_numpy(values)
     values = from_tensor(values)
     if isinstance(values, np.ndarray) and values.ndim:
@@ -180,12 +181,14 @@ def _scalars_to_arrow(values: list[Any]) -> pa.Array:
         return pa.array(values)
     except OverflowError:  # such as hashes of 64 bits
         return pa.array(values, pa.uint64())
+    except (TypeError, ValueError):  # pandas marks missing values with NA or NaT, and missing texts with NaN
+        return pa.array(values, from_pandas=True)
 
 
-def to_nullable_type(kind: pa.DataType) -> pa.DataType:
+def _to_nullable_type(kind: pa.DataType) -> pa.DataType:
     """pyarrow cannot read a null from Parquet where it expects a list of fixed size."""
     if pa.types.is_struct(kind):
-        return pa.struct([(member.name, to_nullable_type(member.type)) for member in kind])
+        return pa.struct([(member.name, _to_nullable_type(member.type)) for member in kind])
     return pa.list_(kind.value_type) if pa.types.is_fixed_size_list(kind) else kind
 
 
@@ -207,7 +210,7 @@ def _widen_type(one: pa.DataType, other: pa.DataType) -> pa.DataType:
         return one
     for this, that in ((one, other), (other, one)):
         if pa.types.is_null(this):
-            return to_nullable_type(that)
+            return _to_nullable_type(that)
         if pa.types.is_dictionary(this):
             return _widen_type(this.value_type, that)
         if this == pa.uint64() and pa.types.is_integer(that):

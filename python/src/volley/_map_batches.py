@@ -180,7 +180,8 @@ def _report_failures(job: Job, classes: Classes) -> None:
 
 
 def _name_record(record: dict[str, Any]) -> str:
-    names = [name for name in ("__key__", "file", "id") if name in record] or [n for n in record if n not in ("index", "state", "error")]
+    keys = [name for name in record if name in ("__key__", "file", "id")]
+    names = keys or [name for name in record if name not in ("index", "state", "error")]
     fields = [f"{name}={record[name]!r}" for name in names if isinstance(record[name], str | int)]
     shown = ", ".join([field for field in fields if len(field) <= _MAX_FIELD_LENGTH][:_NAMED_FIELDS])
     return f"record {record['index']} ({shown})" if shown else f"record {record['index']}"
