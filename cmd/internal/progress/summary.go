@@ -123,6 +123,9 @@ func Summary(w io.Writer, r Report) error {
 		}
 		b.WriteByte('\n')
 	}
+	for _, line := range StageTimeLines(j.GetStageTimes()) {
+		fmt.Fprintf(&b, "  %s\n", line)
+	}
 	if text := Cost(j); text != "" {
 		fmt.Fprintf(&b, "  cost %s\n", text)
 	}
