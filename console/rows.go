@@ -5,6 +5,7 @@ package console
 import (
 	"slices"
 
+	"github.com/volley-batch/volley/internal/data/partrows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -22,6 +23,9 @@ type rowsPage struct {
 	// First, Previous and Next are the records with which pages begin. Next is 0 on the last.
 	First, Previous, Next          uint64
 	HasImages, HasFiles, HasErrors bool
+	// TableError says why a table that tasks write cannot be read. RowsOfRecord is not 0 if a record has more than that.
+	TableError   string
+	RowsOfRecord uint64
 }
 
 type recordRow struct {
@@ -31,6 +35,8 @@ type recordRow struct {
 	Image          *fileLink
 	// Task is an address, or empty.
 	Task string
+	// IsFurtherRow: the row before is of the same record.
+	IsFurtherRow bool
 }
 
 func readRows(r *request) (*page, error) {
@@ -48,17 +54,23 @@ func readRows(r *request) (*page, error) {
 		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
 	}
 	records, hasMore, err := readResults(r, req, recordsPerPage)
+	if hasMore && len(records) > 0 {
+		p.Next = records[len(records)-1].GetIndex() + 1
+	}
+	if t := partrows.TableOf(p.Job.GetId(), p.Spec, r.client.ReadOutput); t != nil {
+		addPartRows(r.Context(), p, t, records)
+		// An update would read the parts again.
+		return &page{Template: "rows.html", Title: p.Job.GetName(), Data: p, Static: true}, err
+	}
 	for _, c := range records {
 		p.addRow(c)
-		if hasMore {
-			p.Next = c.GetIndex() + 1
-		}
 	}
 	return &page{Template: "rows.html", Title: p.Job.GetName(), Data: p, Static: p.Job.GetRecords().GetTotal() > maxLiveRecords}, err
 }
 
 func (p *rowsPage) addRow(c *volleyv1.Child) {
 	row := recordRow{Child: c, Fields: parseFields(c.GetParams()), Values: parseFields(c.GetOutput()), Outputs: linkOutputs(p.Job, firstRows(c.GetFiles(), maxRecordFiles))}
+	row.IsFurtherRow = len(p.Rows) > 0 && p.Rows[len(p.Rows)-1].GetIndex() == c.GetIndex()
 	if c.RecordTask != nil {
 		row.Task = taskAddress(p.Job, c.GetRecordTask())
 	} else if len(c.GetAttempts()) > 0 { // the record is a task

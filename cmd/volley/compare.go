@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/partrows"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -96,7 +97,11 @@ func loadForComparison(ctx context.Context, a *app, s *session, name string, o q
 	if err = cmp.Or(checkMayRead(d.Job), err); err != nil {
 		return nil, nil, err
 	}
-	rows := s.Results(ctx, &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks})
+	req := &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks}
+	rows := s.Results(ctx, req)
+	if p := newPartResults(s, d, kind, export.Table, resultsOptions{}); p != nil {
+		rows = partrows.WithValues(ctx, p.table, p.listRows(ctx, s, req), partrows.FieldsAsBoth)
+	}
 	t, err := o.loadTable(a, query.WithScores(rows, d.Job.GetMetric()), kind, d.Job.GetMetric())
 	if err != nil {
 		return nil, nil, fmt.Errorf("job %s: %w", d.Job.Id, err)

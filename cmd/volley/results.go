@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/partrows"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -53,6 +54,8 @@ A map whose tasks have reported rows gets one row per record instead: its fields
 row, state and error, also for records that earlier jobs did. With onError or serve in
 the job file, so does a map with failed records.
 --records and --tasks choose. A record that was skipped has the state FAILED.
+With "writer: tasks" the rows are read from the job's table, where a record may have
+several or none. Parquet then keeps their types, and --data-only gives just the table.
 
 A column's type is inferred from all its values. Parameters and outputs keep their
 names, with the prefix "param." or "output." if the name is taken.
@@ -107,6 +110,8 @@ func rowKind(o resultsOptions, d *volleyv1.JobDetail) (export.RowKind, error) {
 		return 0, flowNeedsStep("results", d)
 	case o.records && d.Job.GetRecords() == nil: // checked here, since an older coordinator would list tasks
 		return 0, usagef("--records: job %s is not a map, or an older volley submitted it", d.Job.Id)
+	case !o.tasks && !o.dirs && !o.history && d.Job.GetRecords() != nil && d.Spec.GetResults().GetWrittenByTasks():
+		return export.Records, nil
 	case !o.records && (o.tasks || o.dirs || !d.Job.GetRecords().GetHasRows()):
 		return export.Tasks, nil
 	case !sharesProcesses(d.Spec.GetSpace().GetMap()):
@@ -179,10 +184,17 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		var parts splitTasks
 		opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
 		limit, needsTable := req.Limit, o.needsTable() || o.plot != "" || o.history && o.sort != "index"
+		inParts := newPartResults(s, d, kind, format, o)
+		if inParts != nil && req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC { // the coordinator knows no values
+			req.Order, needsTable = volleyv1.ResultOrder_RESULT_ORDER_INDEX, true
+		}
 		if needsTable {
 			req.Limit = 0
 		}
 		rows := query.WithScores(s.Results(ctx, req), d.Job.GetMetric())
+		if inParts != nil {
+			rows = inParts.readRows(ctx, s, req, needsTable)
+		}
 		if d.Job.Flow {
 			rows = firstN(stepResults(ctx, s, req), int(req.Limit), nil)
 		}
@@ -208,6 +220,10 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		write := func(w io.Writer) error {
 			if o.file == "" {
 				opts.Style, opts.Width = a.outStyle(), a.width(a.out)
+			}
+			if inParts != nil && inParts.keepsTypes {
+				info, err = partrows.WriteParquet(ctx, w, inParts.table, rows, opts.DataOnly)
+				return err
 			}
 			info, err = export.Write(w, format, rows, opts)
 			return err

@@ -107,7 +107,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	switch {
 	case !req.GetRecords() && req.GetOnlyRecordErrors():
 		return request.Invalid("only_record_errors needs records")
-	case req.GetOnlyOutputs() && (!req.GetFollow() || !req.GetRecords()):
+	case req.GetOnlyOutputs() && (!req.GetFollow() && !r.points.Spec.GetResults().GetWrittenByTasks() || !req.GetRecords()):
 		return request.Invalid("only_outputs needs follow and records")
 	case req.GetFollow() && !proto.Equal(req, &volleyv1.ListResultsRequest{JobId: req.GetJobId(), Records: req.GetRecords(), OnlyOutputs: req.GetOnlyOutputs(), Follow: true}):
 		return request.Invalid("follow goes only with job_id, records and only_outputs")

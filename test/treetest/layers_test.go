@@ -48,6 +48,7 @@ var layers = []layer{
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
 	{folder: "internal/data/tablefolder", allow: []string{"proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
+	{folder: "internal/data/partrows", allow: []string{"proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{
 		folder: "internal/data/dataset", allow: []string{"proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
@@ -434,7 +435,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{

@@ -7,16 +7,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"strconv"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/partrows"
 	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// saveRows writes a line of JSON for each record or task of a job that has succeeded to a file in dir.
+// saveRows writes the rows of each record or task of a job that has succeeded to a file in dir.
 func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs bool) (path string, _ error) {
 	d, err := c.Job(ctx, client.Ref{ID: id})
 	if err != nil {
@@ -29,9 +31,37 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 	defer f.Close()
 	job, w, count := d.GetJob(), bufio.NewWriterSize(f, 64<<10), 0
 	request := &volleyv1.ListResultsRequest{JobId: id, Records: job.GetRecords() != nil, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}
-	for result, err := range c.Results(ctx, request) {
+	if t := partrows.TableOf(id, d.GetSpec(), c.ReadOutput); t != nil && job.GetRecords() != nil {
+		request.OnlyOutputs = true
+		count, err = writePartRows(ctx, w, t, partrows.SplitRecords(c.Results(ctx, request), false))
+	} else {
+		count, err = writeLines(w, c.Results(ctx, request), withOutputs)
+	}
+	if err != nil {
+		return "", err
+	}
+	after, err := c.Job(ctx, client.Ref{ID: id})
+	switch {
+	case err != nil:
+		return "", err
+	case !client.Terminal(job.GetState()) || after.GetJob().GetStoppedAt() != job.GetStoppedAt():
+		return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("map.over: job %s (%s) is being run again: repeat this one when it has ended", id, job.GetName())}
+	case count == 0 && job.GetSize() > 0 && job.GetRecords().GetDone()+job.GetRecords().GetReused() == 0: // else it had nothing to do, or to say
+		return "", &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("map.over: job %s (%s) has no rows: nothing in it has succeeded", id, job.GetName())}
+	}
+	return f.Name(), errors.Join(w.Flush(), f.Close())
+}
+
+// writePartRows writes Parquet, which keeps the types and which a map knows by its content.
+func writePartRows(ctx context.Context, w *bufio.Writer, t *partrows.Table, listing partrows.Listing) (count int, _ error) {
+	info, err := partrows.WriteParquet(ctx, w, t, listing, true)
+	return int(info.Rows), err
+}
+
+func writeLines(w *bufio.Writer, results iter.Seq2[*volleyv1.Child, error], withOutputs bool) (count int, _ error) {
+	for result, err := range results {
 		if err != nil {
-			return "", err
+			return 0, err
 		}
 		if !isComplete(result) {
 			continue
@@ -43,20 +73,11 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 			result.Params = withOutputsDigest(result.GetParams(), result.GetFiles())
 		}
 		if _, err := w.Write(appendRow(w.AvailableBuffer(), result)); err != nil {
-			return "", err
+			return 0, err
 		}
 		count++
 	}
-	after, err := c.Job(ctx, client.Ref{ID: id})
-	switch {
-	case err != nil:
-		return "", err
-	case !client.Terminal(job.GetState()) || after.GetJob().GetStoppedAt() != job.GetStoppedAt():
-		return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("map.over: job %s (%s) is being run again: repeat this one when it has ended", id, job.GetName())}
-	case count == 0 && job.GetSize() > 0: // else it had nothing to do
-		return "", &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("map.over: job %s (%s) has no rows: nothing in it has succeeded", id, job.GetName())}
-	}
-	return f.Name(), errors.Join(w.Flush(), f.Close())
+	return count, nil
 }
 
 // appendRow appends a line with the parameters of a result and what it has reported, which wins if both have a name.

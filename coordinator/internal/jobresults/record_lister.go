@@ -203,7 +203,7 @@ func (l *recordLister) eachBatch(ctx context.Context, wanted *sharding.Bitmap, f
 				switch { // the last entry counts
 				case entry.Record < record:
 				case c.State == succeeded && !entry.Failed:
-					state.SetResult(c, entry.Text)
+					setRow(c, entry.Text)
 				case c.State == volleyv1.JobState_JOB_STATE_FAILED && entry.Failed:
 					c.StatusReason = text.Valid(string(entry.Text))
 				}
@@ -285,8 +285,15 @@ func taskError(task *volleyv1.Child) string {
 // addFields adds the fields of the records, and their metric.
 func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 	var fields []byte
+	hasParts := l.points.Spec.GetResults().GetWrittenByTasks()
 	for _, c := range batch {
+		if l.req.GetOnlyOutputs() && c.GetState() != volleyv1.JobState_JOB_STATE_FAILED {
+			continue
+		}
 		if fields, err = l.points.Records.AppendJSON(fields[:0], c.GetIndex()); err != nil {
+			if hasParts { // the table outlives its source
+				continue
+			}
 			// Without the file's size and time: whoever knows them can have the coordinator read it.
 			cause, _, _ := strings.Cut(err.Error(), " since it was listed for this job")
 			return status.Errorf(codes.FailedPrecondition,
@@ -297,6 +304,9 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 		}
 		c.Params = text.Valid(string(fields))
 		l.points.SetDestinations(request.FormatID(l.job), c)
+		if hasParts {
+			c.Params = withoutLargeFields(c.GetParams())
+		}
 		if c.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
 			c.RecordName = new(text.Valid(l.points.Records.Describe(c.GetIndex())))
 		}
