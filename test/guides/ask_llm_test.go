@@ -114,7 +114,9 @@ func TestAskLLM(t *testing.T) {
 	w.must(buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley"))
 	page, err := os.ReadFile("../../docs/language-models.md")
 	w.must(err)
-	script := w.run("tail -n +2 ask.py") + "\n"
+	file, err := os.ReadFile("../../examples/ask-llm/ask.py")
+	w.must(err)
+	_, script, _ := strings.Cut(string(file), "\n") // the manual leaves the licence out
 	createLimit := fmt.Sprintf("volley limit create llm --rate 500/1m --dimension tokens=%d/1m", tokensPerMinute)
 	if !strings.Contains(string(page), script) || !strings.Contains(string(page), createLimit) {
 		t.Error("the manual has another script or limit")

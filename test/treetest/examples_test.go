@@ -37,7 +37,10 @@ func checkExamples(tree fs.FS, files []source) (jobs []string, bad []string, err
 			return nil, nil, err
 		}
 		if len(found) == 0 {
-			bad = append(bad, dir+": no job file (*.yaml)")
+			found, _ = fs.Glob(tree, path.Join(dir, "*.py")) // the same pattern was valid above
+		}
+		if len(found) == 0 {
+			bad = append(bad, dir+": no job file (*.yaml) or script (*.py)")
 		}
 		for _, job := range found {
 			jobs = append(jobs, job)
@@ -98,6 +101,7 @@ func TestExamplesFindViolations(t *testing.T) {
 		}, ""},
 		{"no README", fstest.MapFS{"examples/a/job.yaml": {}, "cmd/a_test.go": {Data: []byte(runs)}}, "no README.md"},
 		{"no job file", fstest.MapFS{"examples/a/README.md": {}}, "no job file"},
+		{"untested script", fstest.MapFS{"examples/a/README.md": {}, "examples/a/ask.py": {}}, "ask.py: no test"},
 		{"no test", fstest.MapFS{"examples/a/README.md": {}, "examples/a/job.yaml": {}}, "no test names it"},
 		{"named outside tests", fstest.MapFS{
 			"examples/a/README.md": {}, "examples/a/job.yaml": {}, "cmd/a.go": {Data: []byte(runs)},
