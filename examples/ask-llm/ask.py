@@ -16,7 +16,7 @@ class Ask:
         return reply.choices[0].message.content
 
 
-MODEL, server = os.environ["MODEL"], {"VOLLEY_UPSTREAM_LLM": os.environ["OPENAI_BASE_URL"]}
+MODEL, server = os.environ["MODEL"], {"VOLLEY_UPSTREAM_LLM": os.environ["SERVER_URL"]}
 prompts = Path("prompts.txt").read_text().splitlines()
 for answer in volley.map(Ask, prompts, batch=32, concurrency=1, env=server, secrets=["OPENAI_API_KEY"], errors="return"):
     print(answer)

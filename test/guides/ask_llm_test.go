@@ -109,7 +109,7 @@ func TestAskLLM(t *testing.T) {
 	t.Cleanup(server.Close)
 	source, err := filepath.Abs("../../python/src")
 	w := newWorkspace(t, "ask-llm", "PATH="+bin+":"+python+":"+os.Getenv("PATH"), "PYTHONPATH="+source,
-		"OPENAI_BASE_URL="+server.URL+"/v1", "OPENAI_API_KEY="+apiKey, "MODEL=small")
+		"SERVER_URL="+server.URL+"/v1", "OPENAI_API_KEY="+apiKey, "MODEL=small")
 	w.must(err)
 	w.must(buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley"))
 	page, err := os.ReadFile("../../docs/language-models.md")
