@@ -14,6 +14,28 @@ import (
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
+// losesItsPart crashes on the last object while the first is in its open part, so that one is fetched again.
+const losesItsPart = `run: |
+  #!/usr/bin/env python3
+  import json, os, socket
+  s, ids = socket.socket(socket.AF_UNIX), []
+  s.connect(os.environ["VOLLEY_SOCKET"])
+  say = lambda **line: s.sendall(json.dumps(line).encode() + b"\n")
+  say(next=1)
+  for line in map(json.loads, s.makefile("rb")):
+      if "end" in line:
+          break
+      if "flush" in line:
+          say(part={"records": ids, "rows": [0] * (len(ids) // 2)})
+          ids = []
+          continue
+      assert b"sub" not in open(line["records"][0]["path"], "rb").read(), "bad object"
+      ids += [line["first"], 1]
+      say(computed=ids[-2:], next=1)
+map: {over: 's3://data/in/**', serve: true, shard: {rows: 3}, onError: skip, credentials: submitter}
+results: {to: 's3://data/table', writer: tasks}
+`
+
 // TestMapOverS3: a worker whose own credentials are wrong reads objects with the submitter's, which no task
 // sees. An object that has vanished since the submit costs only itself, and no file stays.
 func TestMapOverS3(t *testing.T) {
@@ -38,6 +60,7 @@ func TestMapOverS3(t *testing.T) {
 		"cold": cold + "map: {over: 's3://data/in/**', shard: {rows: 3}, onError: skip, credentials: submitter}\n",
 		"warm": "run: |\n  while read -r line; do f=$(echo \"$line\" | cut -d'\"' -f4); " + report + "; done\n" +
 			"map: {over: 's3://data/in/**', serve: lines, onError: skip, credentials: submitter}\n",
+		"parts":  losesItsPart,
 		"denied": cold + "map: {over: 's3://data/in/**', shard: {rows: 3}}\n",
 	}
 	c.vars = server.Env()
@@ -69,6 +92,12 @@ func TestMapOverS3(t *testing.T) {
 		if !strings.Contains(out, "in/gone.txt,gone,FAILED,the object was deleted after the job was submitted") {
 			t.Errorf("%s has as failed\n%s%s", name, out, errs)
 		}
+	}
+	if out, errs, code := c.run(nil, "wait", "parts"); code != 0 {
+		t.Errorf("parts: exit %d\n%s%s", code, out, errs)
+	}
+	if out, errs, _ := c.run(nil, "results", "parts", "--failed", "-o", "csv"); !strings.Contains(out, "bad object") || strings.Contains(out, "a 1.txt") {
+		t.Errorf("parts has as failed\n%s%s", out, errs)
 	}
 	c.run(nil, "wait", "denied")
 	if out, errs, _ := c.run(nil, "show", "denied:0"); !strings.Contains(out, "SignatureDoesNotMatch") || !strings.Contains(out, "credentials: submitter") {
