@@ -275,7 +275,9 @@ func (s *Session) appendRecords(dst []byte, p *supply, items []item) []byte {
 	}
 	s.ids.add(q, run)
 	if q.Parts == nil { // rows will be compared with their records
-		q.errorColumn.noteRecords(items, p.text)
+		if !q.LacksErrorColumn {
+			q.errorColumn.noteRecords(items, p.text)
+		}
 		shift := len(dst) - items[0].start
 		for _, it := range items {
 			s.items = append(s.items, item{it.offset, it.start + shift, it.end + shift})

@@ -72,6 +72,8 @@ type Queue struct {
 	// Fetches: reading a record may wait for a download. So records are read in the background, one at a time
 	// in a session, while other methods of Records may be called. That time does not count against the program.
 	Fetches bool
+	// LacksErrorColumn: no record has a field "error". To look for one takes a fifth of the time for a record.
+	LacksErrorColumn bool
 	// Pieces serves asks for "references"; nil: they get the records themselves.
 	Pieces Pieces
 	// Parts is nil unless the program writes parts.

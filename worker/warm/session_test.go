@@ -442,6 +442,7 @@ func BenchmarkBatch(b *testing.B) {
 	done := []byte(`{"first": 0, "rows": [` + strings.Repeat(`{"label": "cat", "score": 0.93}, `, n-1) + `null], "next": 256}`)
 	all := []sharding.Run{{Count: 1 << 60}}
 	q := NewQueue(sameRecords(`{"text":"`+strings.Repeat("x", 100)+`"}`), all, 0, false)
+	q.LacksErrorColumn = true
 	s := NewSession()
 	s.Begin(q)
 	var r request
