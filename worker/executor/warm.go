@@ -597,6 +597,7 @@ func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt ti
 	}
 	end.Seq, end.Lost = w.exit.seq, w.exit.lost || w.waitErr != nil
 	x.tasks.addUsage(w.usage.update(w.exit.CPUTime, w.exit.PeakMemoryBytes))
+	x.tasks.addStageTimes(w.session.TakeStageTimes())
 	switch st := &end.status; {
 	case !st.Unconfirmed || errors.Is(st.Wrong, warm.ErrExtraLine):
 	case wasStopped || end.Lost:

@@ -32,10 +32,11 @@ type warmTasks struct {
 	seq     uint64      // see Result.Seq
 
 	// Since the last end of a task.
-	since     time.Time
-	cpuTime   time.Duration
-	peakBytes int64
-	notes     warmNotes
+	since      time.Time
+	cpuTime    time.Duration
+	peakBytes  int64
+	notes      warmNotes
+	stageTimes *volleyv1.StageTimes
 }
 
 func (ts *warmTasks) oldest() *warmTask { return ts.open[0] }
@@ -86,11 +87,24 @@ func (ts *warmTasks) addUsage(cpuTime time.Duration, peakBytes int64) {
 	ts.cpuTime, ts.peakBytes = ts.cpuTime+cpuTime, max(ts.peakBytes, peakBytes)
 }
 
+func (ts *warmTasks) addStageTimes(more warm.StageTimes) {
+	if more == (warm.StageTimes{}) {
+		return
+	}
+	ts.stageTimes = &volleyv1.StageTimes{
+		ReadingUs:   ts.stageTimes.GetReadingUs() + uint64(more.Reading.Microseconds()),
+		PreparingUs: ts.stageTimes.GetPreparingUs() + uint64(more.Preparing.Microseconds()),
+		ModelUs:     ts.stageTimes.GetModelUs() + uint64(more.Model.Microseconds()),
+		WritingUs:   ts.stageTimes.GetWritingUs() + uint64(more.Writing.Microseconds()),
+	}
+}
+
 // takeShare gives r one of n equal shares of what the program has used since the last call.
 func (ts *warmTasks) takeShare(r *Result, n uint64) {
 	s, t, now := ts.slot, ts.oldest().task, time.Now()
 	if s.warm != nil {
 		s.sock.TakeReport(&ts.notes.report)
+		ts.addStageTimes(s.warm.session.TakeStageTimes())
 		ts.addUsage(s.warm.usage.measure(int(s.warm.pid.Load())))
 	}
 	all := Result{Duration: now.Sub(ts.since)}
@@ -139,6 +153,7 @@ func (ts *warmTasks) end(which func(*warmTask) bool, how Result) {
 		ts.endLog(t, &r)
 		t.judge(&r, &ts.notes)
 		t.close(&r)
+		r.stageTimes, ts.stageTimes = ts.stageTimes, nil // only the sum for the job is kept
 		position := slices.Index(ts.open, t)
 		ts.open, ts.notes = slices.Delete(ts.open, position, position+1), warmNotes{}
 		if position == 0 && len(ts.open) > 0 {

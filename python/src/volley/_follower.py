@@ -15,6 +15,9 @@ from ._progress import Progress, parse_progress, print_message
 
 EventHandler = Callable[[dict[str, Any]], None]
 
+# What a script prints of the command's summary: warnings, and where the time of a model went.
+_SHOWN_LINES = re.compile(r"(?m)^ {0,2}((?:warning: |time: reading |the model (?:waits|sets) ).*\n)")
+
 
 class Follower:
     """Reads the events of a command in a thread, so that the job goes on while the script does something else.
@@ -52,8 +55,8 @@ class Follower:
                 self._changed.notify_all()
         elif "stdout" in event:
             self.output += event["stdout"]
-            for warning in () if self._quiet else re.findall(r"(?m)^ {0,2}(warning: .*\n)", event["stdout"]):
-                print_message(warning)
+            for line in () if self._quiet else _SHOWN_LINES.findall(event["stdout"]):
+                print_message(line)
         elif "ownFailure" in event:
             self.own_failure = event["ownFailure"]
         elif "stderr" in event and not self._quiet and not (self._on_event and event["stderr"].startswith("failed ")):
