@@ -79,6 +79,19 @@ def test_batches_are_prepared_beside_each_other_and_the_model(worker):
     assert len(worker.read_rows()) == 32 and not together.broken
 
 
+def test_batch_that_is_slow_to_prepare_keeps_its_turn(worker):
+    last_began, order = threading.Event(), []
+
+    def prepare(batch):
+        if batch["n"][0] == 24:
+            last_began.set()
+        assert batch["n"][0] > 0 or last_began.wait(60)
+        return batch["n"][0]
+
+    run(lambda first: order.append(first) or {}, prepare, threads=2)
+    assert order == [0, 8, 16, 24]
+
+
 def test_large_batches_are_not_prepared_far_ahead(worker, monkeypatch):
     monkeypatch.setattr(_prefetcher, "_DEFAULT_BYTES", 10_000)
     ahead = []

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import collections
 import math
 import sys
 import threading
@@ -49,30 +48,32 @@ class Prefetcher:
         self._max_ahead = (threads or _DEFAULT_THREADS) + _MIN_AHEAD
         self._max_bytes = sys.maxsize if threads else _DEFAULT_BYTES
         self._changed = threading.Condition()
-        self._ready: collections.deque[list[Prepared]] = collections.deque()
-        self._ahead = 0
-        """The batches that were fetched and not taken."""
+        self._ready: dict[int, list[Prepared]] = {}  # by the number of the batch
+        self._fetched = self._taken = 0
         self._has_ended = False
         self._error: BaseException | None = None
         self._lead_seconds = self._model_seconds = self._taken_at = self._batch_bytes = 0.0
         threading.Thread(target=self._forward_error, args=(self._fetch_batches,), name="volley", daemon=True).start()
 
     def take_batch(self) -> list[Prepared] | None:
-        """Return the batch that was ready first, in pieces if some of its records have failed, or None at the end."""
+        """Return the next batch, in pieces if some of its records have failed, or None at the end.
+
+        No batch overtakes another, since the worker's timeout runs for the oldest.
+        """
         with self._changed:
             if self._taken_at:
                 seconds = time.monotonic() - self._taken_at
                 self._model_seconds = min(seconds, 2 * self._model_seconds or seconds)
                 self._changed.notify_all()
-            self._changed.wait_for(lambda: self._ready or self._error or (self._has_ended and not self._ahead))
+            self._changed.wait_for(lambda: self._taken in self._ready or self._error or (self._has_ended and self._taken == self._fetched))
             if self._error:
                 raise self._error
             if not self._ready:
                 return None
-            self._ahead -= 1
+            self._taken += 1
             self._taken_at = time.monotonic()
             self._changed.notify_all()
-            return self._ready.popleft()
+            return self._ready.pop(self._taken - 1)
 
     def prepare_halves(self, records: Records) -> list[Prepared]:
         """Prepare a batch again, in halves. The pool does it, so that one thread stays one thread."""
@@ -97,18 +98,18 @@ class Prefetcher:
     def _fetch_batches(self) -> None:
         while fetched := self._fetch():
             with self._changed:
-                self._ahead += 1
+                number, self._fetched = self._fetched, self._fetched + 1
             if self._pool:
-                self._pool.submit(self._forward_error, self._prepare_batch, *fetched)
+                self._pool.submit(self._forward_error, self._prepare_batch, number, *fetched)
             else:
-                self._prepare_batch(*fetched)
+                self._prepare_batch(number, *fetched)
             with self._changed:
-                self._changed.wait_for(lambda: self._ahead < self._count_wanted())
+                self._changed.wait_for(lambda: self._fetched - self._taken < self._count_wanted())
         with self._changed:
             self._has_ended = True
             self._changed.notify_all()
 
-    def _prepare_batch(self, records: Records, reading_seconds: float) -> None:
+    def _prepare_batch(self, number: int, records: Records, reading_seconds: float) -> None:
         started_at = time.monotonic()
         with self._clock.measure("preparing" if self._pool else "reading"):
             pieces = self._prepare(records)
@@ -116,7 +117,7 @@ class Prefetcher:
         with self._changed:
             self._lead_seconds = max(reading_seconds + time.monotonic() - started_at, self._lead_seconds * _DECAY)
             self._batch_bytes = max(size, self._batch_bytes * _DECAY)
-            self._ready.append(pieces)
+            self._ready[number] = pieces
             self._changed.notify_all()
 
 
