@@ -142,7 +142,7 @@ def test_part_counts_the_rows_of_each_record(worker):
 
 
 def test_part_closes_by_size(worker, monkeypatch):
-    monkeypatch.setattr(_part_file, "_ROW_GROUP_BYTES", 1)
+    monkeypatch.setattr(_part_file, "_MAX_GROUP_BYTES", 1)
     monkeypatch.setattr(_part_file, "_PART_BYTES", 12_000)
     run(lambda batch: {"out": [os.urandom(1000) for _ in range(8)]})
     assert len(worker.read_rows()) == 32 and len(worker.parts) == 2

@@ -13,7 +13,9 @@ import pyarrow.parquet as pq
 from ._batch_rows import Rows
 from ._columns import is_list
 
-_PART_BYTES, _ROW_GROUP_BYTES = 128 << 20, 8 << 20
+_PART_BYTES = 128 << 20
+# A small row group is still in the CPU's cache when it is written. One with few rows grows on, since each lengthens the footer.
+_MIN_GROUP_BYTES, _MIN_GROUP_ROWS, _MAX_GROUP_BYTES = 2 << 20, 512, 8 << 20
 # Bounds the line that tells the worker of a part.
 _PART_RECORDS = 250_000
 # A batch takes about so much memory for each column, however few rows it has.
@@ -43,7 +45,7 @@ class PartFile:
         self._runs: list[int] = []
         self._counts: list[int] = []
         self._group: list[pa.Table] = []
-        self._group_bytes = self._file_bytes = 0
+        self._group_rows = self._group_bytes = self._file_bytes = 0
 
     def accepts(self, rows: Rows) -> bool:
         has_room = self._file_bytes < _PART_BYTES and len(self._counts) + len(rows.ids) <= _PART_RECORDS
@@ -56,7 +58,8 @@ class PartFile:
             self._schema = rows.table.schema
             self._group.append(rows.table)
             self._group_bytes += measure_memory(rows.table)
-        if self._group_bytes >= _ROW_GROUP_BYTES:
+            self._group_rows += rows.table.num_rows
+        if self._group_bytes >= (_MIN_GROUP_BYTES if self._group_rows >= _MIN_GROUP_ROWS else _MAX_GROUP_BYTES):
             self._write_group()
 
     def close(self) -> dict[str, Any]:
@@ -75,7 +78,8 @@ class PartFile:
         if not self._writer:
             self._writer = pq.ParquetWriter(self._path, self._schema, **_choose_encodings(self._schema))
         self._writer.write_table(pa.concat_tables(self._group))
-        self._group, self._group_bytes, self._file_bytes = [], 0, os.path.getsize(self._path)
+        self._group, self._group_rows, self._group_bytes = [], 0, 0
+        self._file_bytes = os.path.getsize(self._path)
 
 
 def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:

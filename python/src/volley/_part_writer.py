@@ -20,7 +20,7 @@ from ._exit import UnusableResult, exit_process
 from ._part_file import PartFile, append_runs, measure_memory
 from ._task import Channel, to_json
 
-_QUEUE_BYTES = 16 << 20
+_QUEUE_BYTES = 4 << 20
 # A part stays open for this share of the process's age, within the bounds. A kill loses at most that much work.
 _OPEN_SHARE, _MIN_OPEN_SECONDS, _MAX_OPEN_SECONDS = 0.25, 1.5, 60
 
