@@ -3,6 +3,7 @@
 package warm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/volley-batch/volley/sharding"
@@ -48,13 +49,14 @@ type failureJudge struct {
 	session      *Session
 	streak       streak
 	hasSucceeded bool
+	largestAsk   uint64 // in records
 }
 
 // isWorthANewProcess judges fewer doubts than the limit. Records that have failed before are likely to come in a row.
 func (j *failureJudge) isWorthANewProcess() bool {
 	doubts := j.streak.doubts
 	switch {
-	case !slices.ContainsFunc(doubts, func(d doubt) bool { return !d.queue.IsRetry }):
+	case j.streak.failures == 1, !slices.ContainsFunc(doubts, func(d doubt) bool { return !d.queue.IsRetry }):
 		return false
 	case len(doubts) >= spoiltAfter:
 		return true
@@ -64,7 +66,20 @@ func (j *failureJudge) isWorthANewProcess() bool {
 
 // seemsSpoilt reports whether the program gets no more records. Those that it holds may still clear it.
 func (j *failureJudge) seemsSpoilt() bool {
-	return len(j.streak.doubts) > 0 && (j.streak.isSpoilt || len(j.streak.doubts) >= j.session.Replacements.failureLimit())
+	s, doubts := j.session, j.streak.doubts
+	if len(doubts) == 0 {
+		return false
+	}
+	inARow, limit := len(doubts), s.Replacements.failureLimit()
+	if inARow >= limit && s.StagePart != nil { // corrupt records fail while they are prepared, many batches ahead of the model
+		oldest := s.ids.oldestHeld()
+		for _, d := range doubts {
+			if d.id > oldest {
+				inARow--
+			}
+		}
+	}
+	return j.streak.isSpoilt || inARow >= limit
 }
 
 // isHopeless reports whether halving a batch of q would only repeat an error that the program has for everything.
@@ -80,10 +95,17 @@ func (j *failureJudge) failWholeBatch(held []span, message string) {
 	}
 }
 
+// hasRunAlone reports whether the first failure of a streak is the record's own. The first record of a batch may fail
+// for any other, and so may each where the program halves its batches by itself, as those with parts do.
+func (j *failureJudge) hasRunAlone(id uint64) bool {
+	size := j.session.ids.batchSize(id)
+	return size == 1 || size == 0 && j.session.StagePart == nil
+}
+
 // weighFailure counts a failure, or keeps it in doubt.
 func (j *failureJudge) weighFailure(d doubt) {
 	k := &j.streak
-	isCulprit := !k.hasBegun() && j.session.ids.batchSize(d.id) <= 1 // the first of a batch may fail with it for another
+	isCulprit := !k.hasBegun() && j.hasRunAlone(d.id)
 	k.extend(d.id, false)
 	k.knowsCulprit = k.knowsCulprit || isCulprit
 	if isCulprit || !j.session.Replacements.mayHelp() {
@@ -128,7 +150,7 @@ func (j *failureJudge) weighSuccess(id uint64) {
 }
 
 // returnDoubts gives the queues of a process that has ended the records that are in doubt. If the culprit is not
-// known, they are suspects, and so are the halves that have not run. It returns the other halves.
+// known, a batch of them are suspects, and so are the halves that have not run. It returns the other halves.
 func (j *failureJudge) returnDoubts(halves []*supply) []*supply {
 	k := j.streak
 	if len(k.doubts) == 0 {
@@ -143,9 +165,10 @@ func (j *failureJudge) returnDoubts(halves []*supply) []*supply {
 		}
 		again[to].AddRange(run.First, run.Count)
 	}
+	slices.SortFunc(k.doubts, func(a, b doubt) int { return cmp.Compare(a.id, b.id) })
 	for i, d := range k.doubts {
 		to := &d.queue.fresh
-		if !k.knowsCulprit || i == len(k.doubts)-1 { // the last goes first, since the culprit's neighbours may be like it
+		if !k.knowsCulprit && uint64(i) < j.largestAsk || i == len(k.doubts)-1 { // the last goes first, since the culprit's neighbours may be like it
 			to = &d.queue.suspects
 		}
 		add(to, sharding.Run{First: d.offset, Count: 1})

@@ -3,6 +3,7 @@
 package warm
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -83,7 +85,7 @@ func TestOnlyBadRecordsFail(t *testing.T) {
 						t.Fatalf("start number %d", starts)
 					}
 					s := NewSession()
-					s.Replacements = &replacements
+					s.Replacements, s.judge.largestAsk = &replacements, batch
 					s.Begin(q)
 					model.runProcess(t, s)
 					s.Finish()
@@ -136,4 +138,29 @@ func TestAnswersForLaterTasksDoNotPutOffTheTimeout(t *testing.T) {
 			t.Errorf("%+v: waits since %d", step, got)
 		}
 	}
+}
+
+func TestFailuresAheadOfTheModelDoNotStopTheRecords(t *testing.T) {
+	t.Parallel()
+	f, s := &fakeRecords{}, NewSession()
+	s.Replacements = new(Replacements)
+	s.StagePart = func(context.Context, string, uint64) (rows.Receipt, error) { return rows.Receipt{}, nil }
+	s.Begin(NewQueue(f, []sharding.Run{{Count: 100}}, 0, false))
+	s.appendBatch(nil, ask{n: 2 * spoiltAfter})
+	failEverySecond := func(from uint64) {
+		for id := from; id < 2*spoiltAfter; id += 2 {
+			if err := s.acceptAnswer(&answer{id: id, failure: []byte(`"raised"`)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	failEverySecond(1)
+	if !s.mayHandOut() {
+		t.Error("it gets no records, although those between the failures have not run")
+	}
+	failEverySecond(0)
+	if !s.Status().Spoilt {
+		t.Error("it is kept, although all have failed")
+	}
+	wantFlushed(t, s, f)
 }

@@ -37,8 +37,9 @@ type idList struct {
 	computed    []uint64 // it is in the program's open part
 	batchStarts []uint64
 
-	holds, numComputed int // bits in held and computed
-	keptWords          int // by the last trim
+	holds, numComputed int    // bits in held and computed
+	keptWords          int    // by the last trim
+	oldest             uint64 // no lower id is held
 }
 
 // restartAt forgets all ids. They are not given again, and neither are those below id.
@@ -183,6 +184,15 @@ func (l *idList) spans(bits []uint64, ids sharding.Run) iter.Seq[span] {
 			}
 		}
 	}
+}
+
+// oldestHeld returns the lowest id that is held, or else the next.
+func (l *idList) oldestHeld() uint64 {
+	l.oldest = max(l.oldest, l.first)
+	for l.oldest < l.next && !l.has(l.held, l.oldest) {
+		l.oldest++
+	}
+	return l.oldest
 }
 
 func (l *idList) runOf(id uint64) int {

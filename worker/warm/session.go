@@ -247,6 +247,7 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 			s.hasAsked = true
 			s.notify() // the timeout for records begins
 		}
+		s.judge.largestAsk = max(s.judge.largestAsk, r.next)
 		s.asks, s.usesSocket = append(s.asks, ask{c, r.next, r.references, r.values}), true
 	}
 }

@@ -20,7 +20,7 @@ from ._sending import Shipment, scratch_folder
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
-# A process gets its next task when the last call of this one has ended, so a task has several rounds of calls.
+# A task has several rounds of calls, so that few tasks are open at once.
 _ROUNDS_PER_TASK = 8
 _REDRAW_SECONDS = 0.1
 _ADVICE_ON_FILES = 'Name them in outputs to keep them, or set workdir to "." to write here'
