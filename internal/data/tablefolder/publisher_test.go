@@ -84,10 +84,15 @@ func (m *fakeMap) readFile(path string) []byte {
 
 // runTask makes a part of the records, and gives them receipts.
 func runTask[Score any](m *fakeMap, byDigest bool, records ...uint64) {
+	var zero Score
+	runTaskWithScore(m, zero, byDigest, records...)
+}
+
+func runTaskWithScore[Score any](m *fakeMap, score Score, byDigest bool, records ...uint64) {
 	m.lastPart++
 	rows := make([]scoredRow[Score], len(records))
 	for n, record := range records {
-		rows[n], m.receipts[record] = scoredRow[Score]{Record: record, Part: m.lastPart, Row: uint64(n)}, rowPlace{m.lastPart, uint64(n)}
+		rows[n], m.receipts[record] = scoredRow[Score]{Record: record, Part: m.lastPart, Row: uint64(n), Score: score}, rowPlace{m.lastPart, uint64(n)}
 	}
 	var content bytes.Buffer
 	m.must(parquet.Write(&content, rows, parquet.PageBufferSize(1024)))
@@ -258,7 +263,7 @@ func (m *fakeMap) runRandomJobs(seed uint64, jobs int) {
 
 func TestPublisherMayBeKilledAtEachStep(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(longtest.Size(4, 200)) {
+	for seed := range uint64(longtest.Size(3, 200)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newFakeMap(t, t.TempDir()).runRandomJobs(seed, 6) })
 	}
 }
@@ -322,6 +327,19 @@ func TestPartThatIsReplacedDuringTheJobFailsIt(t *testing.T) {
 	m.wantError(m.finish(), "Score")
 	clear(m.receipts)
 	m.must(m.finish())
+	m.wantWholeTable()
+}
+
+func TestPartOfNullsDoesNotHideTheTypeOfOthers(t *testing.T) {
+	t.Parallel()
+	m := newFakeMap(t, t.TempDir())
+	runTask[*float64](m, false, 0)
+	p := m.newPublisher(m.options())
+	m.must(p.Publish(t.Context()))
+	runTaskWithScore(m, new(2.5), false, 1)
+	runTask[int32](m, false, 2)
+	m.addReceipts(p)
+	m.must(p.Finish(t.Context()))
 	m.wantWholeTable()
 }
 

@@ -3,6 +3,7 @@
 package tablefolder
 
 import (
+	"reflect"
 	"slices"
 	"sync"
 
@@ -21,7 +22,9 @@ type schemaSet struct {
 func (s *schemaSet) intern(schema *parquetpart.Schema) *parquetpart.Schema {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.list, schema.Equal); i >= 0 {
+	// Not Schema.Equal: whether a column has only nulls decides the common type too.
+	i := slices.IndexFunc(s.list, func(known *parquetpart.Schema) bool { return reflect.DeepEqual(known, schema) })
+	if i >= 0 {
 		return s.list[i]
 	}
 	if len(s.list) < maxInterned {
