@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // tableOpener opens the tables that tasks write, for one user.
@@ -96,7 +97,9 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	if err != nil {
 		return nil, err
 	}
-	o.IsSlotUser = o.IsSlotUser || t.isForCluster
+	if t.isForCluster && sandbox.PathToShow(o.To+"/part", "") == "" { // else sandboxed tasks do not see it anyway
+		o.IsSlotUser = true
+	}
 	open := tablefolder.Open
 	if t.onlyLooks {
 		open = tablefolder.Inspect
