@@ -19,9 +19,7 @@ _ARROW_ENDINGS = (".arrow", ".feather", ".ipc")
 def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str) -> dict[str, Any]:
     """What is in memory is written to `scratch_dir`, which must stay until the job has ended."""
     if type(source).__name__ in ("DatasetDict", "IterableDatasetDict"):
-        raise TypeError(
-            f"the source is a {type(source).__name__} with the splits {list(source)}: choose one, as in source['train']"
-        )
+        raise TypeError(f"the source is a {type(source).__name__} with the splits {list(source)}: choose one, as in source['train']")
     if isinstance(source, Mapping) and "over" not in source:
         raise TypeError(
             'a dict as the source has the keys of a job file\'s map, such as {"over": "a.csv"}; for columns, pass pyarrow.table(source)'
