@@ -238,10 +238,12 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 	copies := make([]copiedFile, s.found.n)
 	perBlob := (len(copies) + maxCopies - 1) / maxCopies
 	buf := make([]byte, min(s.bytes+1, 1<<20))
+	files := fileOpener{at: s.at, files: &s.found}
+	defer files.close()
 	for i := range copies {
 		f := s.found.at(i)
 		copies[i] = copiedFile{copy: len(s.data.GetCopies()) + 1, offset: s.blobs.size - s.blobs.from}
-		content, err := s.at.open(s.ctx, f)
+		content, err := files.openNext(s.ctx)
 		if err == nil {
 			if s.areWorkbooks {
 				copies[i].size, err = s.copySheet(table.Source{Name: s.at.label(f), Data: content, Size: f.size})

@@ -2,8 +2,8 @@
 
 // Package table reads the records of a file: lines, CSV, TSV, JSON lines, a JSON
 // list of objects, Parquet, or the samples of a WebDataset shard, plain or
-// compressed with gzip or zstd. [ReadSheet]
-// turns a sheet of an Excel workbook into JSON lines, in memory.
+// compressed with gzip or zstd. [ReadSheet] turns a sheet of an Excel workbook
+// into JSON lines, in memory.
 //
 // [Open] detects what the name and the options leave open, and keeps it in a
 // [Dialect]. That can be stored: [Reopen] finds the same records with it, also

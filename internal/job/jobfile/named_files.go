@@ -32,8 +32,11 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 	}
 	r := data.set.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
-	if r.HasPieces() {               // its pages of images may be large, and far away
-		r.SkipBulk()
+	if r.HasPieces() {
+		r.SkipBulk() // a page of images may be large
+	}
+	if r.HasPieces() && data.set.IsInS3() {
+		return // an unchanged table is not downloaded
 	}
 	warned := map[string]bool{}
 	for i, cells, bytes := uint64(0), 0, 0; i < data.set.Records() && cells < maxCellsChecked && bytes < maxBytesChecked; i++ {
