@@ -13,8 +13,9 @@ import (
 // warmTask is a task that is open on the warm program of a slot.
 type warmTask struct {
 	*mapTask
-	queue  *warm.Queue
-	source *warmRecords // of queue
+	queue   *warm.Queue
+	source  *warmRecords // of queue
+	isDrawn bool         // it was opened beside others
 }
 
 // newWarmTask returns nil if the task needs no program. Then r says how it has ended.

@@ -50,6 +50,10 @@ func (ts *warmTasks) add(task *Task) *warmTask {
 		ts.report(task, &r)
 		return nil
 	}
+	t.isDrawn = len(ts.open) > 0
+	if t.isDrawn {
+		ts.slot.p.Output.Announce(task.outputRef())
+	}
 	ts.open = append(ts.open, t)
 	return t
 }
@@ -67,7 +71,7 @@ func (ts *warmTasks) beginLog() error {
 func (ts *warmTasks) endLog(t *warmTask, r *Result) {
 	s := ts.slot
 	s.out.StopKeepingOpen()
-	if t != ts.oldest() || s.warm != nil && !s.out.IsOpen() {
+	if t != ts.oldest() || t.isDrawn && !s.out.IsOpen() {
 		_ = s.p.Output.AddSilent(t.task.outputRef()) // without it there is just nothing to show
 		return
 	}

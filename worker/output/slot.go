@@ -132,6 +132,7 @@ func (s *Slot) markRunning(ref Ref) error {
 		return fmt.Errorf("output: begin %s: %w", ref, ErrRunning)
 	}
 	st.live[ref] = a
+	st.endAnnouncement(ref)
 	s.running = a
 	return nil
 }

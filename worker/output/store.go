@@ -115,6 +115,8 @@ type Store struct {
 	closed bool
 	slots  map[int]*Slot
 	live   map[Ref]*liveAttempt
+	// announced has a channel for each attempt of Announce, which is closed when that begins or ends.
+	announced map[Ref]chan struct{}
 	catalog
 	nextSeg uint32
 	// emptySegments have no entries, but could not be deleted yet.
@@ -137,10 +139,11 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	s := &Store{
 		dir: dir, opts: opts,
-		slots:   make(map[int]*Slot),
-		live:    make(map[Ref]*liveAttempt),
-		catalog: newCatalog(),
-		nextSeg: 1,
+		slots:     make(map[int]*Slot),
+		live:      make(map[Ref]*liveAttempt),
+		announced: make(map[Ref]chan struct{}),
+		catalog:   newCatalog(),
+		nextSeg:   1,
 	}
 	if err := errors.Join(atomicfile.RemoveLeftovers(dir), s.loadAndClean()); err != nil {
 		err = errors.Join(err, s.index.close(), s.unfinished.close())
@@ -254,6 +257,40 @@ func (s *Store) recordAttempt(ref Ref, e entry) error {
 	return s.index.append(&r)
 }
 
+// Announce makes an attempt known that runs while another has its slot. Its output is empty, and Follow waits, until
+// a slot begins it or AddSilent ends it.
+func (s *Store) Announce(ref Ref) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed && s.announced[ref] == nil {
+		s.announced[ref] = make(chan struct{})
+	}
+}
+
+// endAnnouncement is called under mu.
+func (s *Store) endAnnouncement(ref Ref) {
+	if over := s.announced[ref]; over != nil {
+		close(over)
+		delete(s.announced, ref)
+	}
+}
+
+// awaitAnnounced blocks while the attempt is only announced.
+func (s *Store) awaitAnnounced(ctx context.Context, ref Ref) error {
+	s.mu.Lock()
+	over := s.announced[ref]
+	s.mu.Unlock()
+	if over == nil {
+		return nil
+	}
+	select {
+	case <-over:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // AddSilent records an attempt that has ended without output, and was never begun in a slot.
 func (s *Store) AddSilent(ref Ref) error {
 	s.mu.Lock()
@@ -261,6 +298,7 @@ func (s *Store) AddSilent(ref Ref) error {
 	if s.closed {
 		return ErrClosed
 	}
+	s.endAnnouncement(ref)
 	return s.recordAttempt(ref, entry{})
 }
 
@@ -343,6 +381,9 @@ func (s *Store) Close() error {
 		if derr := slot.leaveSegment(); err == nil {
 			err = derr
 		}
+	}
+	for ref := range s.announced {
+		s.endAnnouncement(ref)
 	}
 	for ref, a := range s.live {
 		delete(s.live, ref)
@@ -469,6 +510,9 @@ func (s *Store) lookup(ref Ref, stream Stream) (sp span, a *liveAttempt, err err
 		}
 		return sp, a, nil
 	}
+	if s.announced[ref] != nil {
+		return sp, nil, nil
+	}
 	if j := s.jobs[ref.Job]; j != nil {
 		e, silent, ok := j.find(ref.Index, ref.Attempt)
 		if ok && silent {
@@ -513,6 +557,9 @@ const (
 // negative, and then with new output as it is written. It blocks until the attempt has ended and all
 // output is delivered, ctx is done, or fn returns an error. The slice is valid only during the call.
 func (s *Store) Follow(ctx context.Context, ref Ref, stream Stream, from int64, fn func([]byte) error) error {
+	if err := s.awaitAnnounced(ctx, ref); err != nil {
+		return err
+	}
 	sp, a, err := s.lookup(ref, stream)
 	if err != nil {
 		return err
