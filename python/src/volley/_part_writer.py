@@ -34,46 +34,42 @@ class PartWriter:
         self._changed = threading.Condition()
         self._schema: Any = None
         """Holds all rows so far. It only widens, so batches whose types alternate do not each get a part."""
-        self._queue: collections.deque[Rows | None] = collections.deque()
-        """None closes the part. An entry leaves the queue when it is written."""
+        self._queue: collections.deque[Rows | Mapping[int, str] | None] = collections.deque()
+        """Rows, errors by id, or None, which closes the part. From their order the worker tells whether the process still works."""
         self._queued_bytes = 0
         threading.Thread(target=self._write_or_exit, name="volley", daemon=True).start()
         threading.Thread(target=self._receive_flushes, name="volley", daemon=True).start()
 
     def add(self, rows: Rows) -> None:
         """Queue rows, and wait only if writing is behind."""
-        computed: list[int] = []
-        append_runs(computed, rows.ids)
         with self._changed:
             self._changed.wait_for(lambda: self._queued_bytes < _QUEUE_BYTES or len(self._queue) < 2)
             if rows.table.num_rows:
                 rows = rows._replace(table=self._widen_table(rows.table))
-            self._channel.send(to_json({"computed": computed}))  # under the lock: a flush that it causes must follow these rows
-            self._queue.append(rows)
             self._queued_bytes += measure_memory(rows.table)
-            self._changed.notify_all()
+            self._enqueue(rows)
 
     def fail(self, errors: Mapping[int, str]) -> None:
         if errors:
-            self._channel.send(to_json({"done": [[number, None, error] for number, error in errors.items()]}))
+            self._enqueue(errors)
 
     def flush(self) -> None:
         """Close the part, and wait until the worker has been told of it."""
         if os.getpid() == self._channel.pid:  # a forked child has no thread that writes
             with self._changed:
-                self._request_close()
+                self._enqueue(None)
                 self._changed.wait_for(lambda: not self._queue)
 
-    def _request_close(self) -> None:
+    def _enqueue(self, entry: Rows | Mapping[int, str] | None) -> None:
         with self._changed:
-            self._queue.append(None)
+            self._queue.append(entry)
             self._changed.notify_all()
 
     def _receive_flushes(self) -> None:
         with contextlib.suppress(OSError):  # the program notices it when it asks for records
             while True:
                 if self._channel.receive().get("flush"):
-                    self._request_close()
+                    self._enqueue(None)
 
     def _widen_table(self, table: pa.Table) -> pa.Table:
         if self._schema is None or table.schema == self._schema:
@@ -105,9 +101,11 @@ class PartWriter:
             with self._changed:
                 if not self._changed.wait_for(lambda: self._queue, due - time.monotonic() if part else None):
                     self._queue.append(None)
-                rows = self._queue[0]
-            now = time.monotonic()
-            if part and (rows is None or now >= due or not part.accepts(rows)):
+                entry = self._queue[0]  # it stays there until it is written
+            if entry:
+                self._channel.send(to_json(_to_line(entry)))
+            rows, now = entry if isinstance(entry, Rows) else None, time.monotonic()
+            if part and (entry is None or now >= due or (rows and not part.accepts(rows))):
                 self._channel.send(to_json({"part": part.close(), "times": self._take_times()}))
                 part = None
             if rows:
@@ -119,3 +117,11 @@ class PartWriter:
                 self._queue.popleft()
                 self._queued_bytes -= measure_memory(rows.table) if rows else 0
                 self._changed.notify_all()
+
+
+def _to_line(outcome: Rows | Mapping[int, str]) -> dict[str, Any]:
+    if not isinstance(outcome, Rows):
+        return {"done": [[number, None, error] for number, error in outcome.items()]}
+    runs: list[int] = []
+    append_runs(runs, outcome.ids)
+    return {"computed": runs}
