@@ -282,8 +282,23 @@ func (j *Raft) submitProposals() {
 			default:
 			}
 			j.raft.ApplyLog(batch[i], 0)
+			if len(batch[i].Data) >= largeRecordBytes {
+				j.padLog()
+			}
 			batch[i] = raft.Log{}
 		}
+	}
+}
+
+// largeRecordBytes is the size from which padLog pays off.
+const largeRecordBytes = 64 << 10
+
+// padLog appends empty entries, which are never delivered. bbolt writes its last leaf anew with each transaction, and
+// splits a leaf only at five keys, so it would write each large record about four times. Entries that follow at once
+// are mostly in the record's own transaction, and push it out of the last leaf.
+func (j *Raft) padLog() {
+	for range 4 {
+		j.raft.Barrier(0)
 	}
 }
 
