@@ -182,6 +182,7 @@ func (t *Tracker) Failures() []Failure {
 // Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
 // rows.MaxRow makes the record fail.
 func (t *Tracker) Done(offset uint64, row []byte) {
+	row = rows.UnpackFloats(row)
 	if dir := t.task.FetchDir; dir != "" && bytes.Contains(row, []byte(dir)) {
 		var o object
 		o.split(row)

@@ -30,6 +30,8 @@
 //	worker   {"first": 17, "count": 256, "pieces": […]}  or only "records", if the queue has no Pieces
 //	program  {"times": {"reading": 0.1, "model": 9}}     seconds since the last such line: see [StageTimes]
 //
+// Rows may then have lists of float32 in the packed form of rows.UnpackFloats.
+//
 // With [Session.StagePart] the program gives no rows, but writes them to Parquet files, its parts:
 //
 //	program  {"computed": [17, 256]}                     their rows are in its open part

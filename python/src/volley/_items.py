@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from ._answer_watch import AnswerWatch, list_program_threads
 from ._errors import VolleyError
+from ._packed_floats import to_packed_json
 from ._task import Channel, in_task, to_json
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ class Batch(list[dict[str, Any]]):
         if parts:
             parts.write_answers(self._ids.start, answers)
         elif self._channel:
-            self._channel.send(to_json({"done": answers}))
+            self._channel.send(to_packed_json({"done": answers}))
         else:
             print("\n".join(to_json({"error": error[0]} if error else row) for _, row, *error in answers), flush=True)
         self._note_answer()
