@@ -3,17 +3,24 @@
 
 from __future__ import annotations
 
-import io
+import functools
 import json
+import mmap
+import os
 import tempfile
+import threading
 import warnings
-from collections.abc import Collection, Sequence
+import weakref
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import IO, Any, Literal
 
 from ._connection import StrPath, call
 
 Row = dict[str, Any]
+
+# Rows with more JSON than this become Python objects only when the list is used, which `arrow` and `polars` do not.
+_MAX_EAGER_BYTES = 16 << 20
 
 
 class Plot:
@@ -39,14 +46,32 @@ def _name_columns(columns: Collection[str]) -> dict[str, str]:
     return {name: name if short[name] in columns else short[name] for name in short}
 
 
+def _parse_rows(lines: Iterable[bytes]) -> list[Row]:
+    rows = []
+    names: dict[str, str] = {}
+    for row in map(json.loads, lines):
+        names = names or _name_columns(row)
+        rows.append({name: row[column] for column, name in names.items()})
+    return rows
+
+
 class Results(list[Row]):
     """The rows of `volley results`. All methods but `pandas` read the job again."""
 
     def __init__(self, command: Sequence[str], cwd: str) -> None:
         self._command, self._cwd = command, cwd
-        rows = [json.loads(line) for line in self._read("--output=jsonl").splitlines()]
-        names = _name_columns(rows[0] if rows else ()).items()
-        super().__init__({name: row[column] for column, name in names} for row in rows)
+        file = self._export("jsonl")
+        if os.fstat(file.fileno()).st_size > _MAX_EAGER_BYTES:
+            _defer_rows(self, file)
+            return
+        with file:
+            super().__init__(_parse_rows(file))
+
+    def _export(self, format: str) -> IO[bytes]:
+        """Return the rows in a file without a name. Through `_read`, both sides would hold several copies of them."""
+        with tempfile.TemporaryDirectory() as folder:
+            self._read(f"--output={format}", f"--file={folder}/rows")
+            return open(f"{folder}/rows", "rb")
 
     def _read(self, *flags: str) -> bytes:
         return call(*self._command, *flags, cwd=self._cwd)
@@ -81,7 +106,8 @@ class Results(list[Row]):
         """Return a polars.DataFrame."""
         import polars
 
-        frame = polars.read_parquet(io.BytesIO(self._read("--output=parquet")))
+        with self._export("parquet") as file:
+            frame = polars.read_parquet(file)
         names = _name_columns(frame.columns)
         return frame.select(list(names)).rename(names)
 
@@ -89,7 +115,8 @@ class Results(list[Row]):
         """Return a pyarrow.Table."""
         import pyarrow.parquet
 
-        table = pyarrow.parquet.read_table(pyarrow.BufferReader(self._read("--output=parquet")))
+        with self._export("parquet") as file:
+            table = pyarrow.parquet.ParquetFile(pyarrow.BufferReader(file.read())).read()
         names = _name_columns(table.column_names)
         return table.select(list(names)).rename_columns(list(names.values()))
 
@@ -99,3 +126,39 @@ class Results(list[Row]):
             file = Path(folder, "plot.svg")
             self._read(f"--plot={file}", *([f"--chart={kind}"] if kind else []), *([f"--sort={by}"] if by else []))
             return Plot(file.read_text(encoding="utf-8"))
+
+
+class _UnparsedResults(Results):
+    """Results whose rows are still in a file. Any method of a list parses them, and makes this a plain Results."""
+
+    _file: IO[bytes]
+
+
+_parse_lock = threading.Lock()
+
+
+def _defer_rows(results: Any, file: IO[bytes]) -> None:
+    results.append(NotImplemented)  # C code that bypasses the methods must fail, and not see an empty table
+    results._file, results.__class__ = file, _UnparsedResults
+    weakref.finalize(results, file.close)
+
+
+def _parse_deferred_rows(results: Any) -> None:
+    with _parse_lock:
+        if type(results) is not _UnparsedResults:
+            return
+        with mmap.mmap(results._file.fileno(), 0, access=mmap.ACCESS_READ) as text:  # forks would share the file's position
+            list.__init__(results, _parse_rows(iter(text.readline, b"")))
+        object.__setattr__(results, "__class__", Results)
+        vars(results).pop("_file").close()
+
+
+def _call_with_rows(results: Results, method: str, /, *args: Any, **keywords: Any) -> Any:
+    for operand in (results, *args):
+        _parse_deferred_rows(operand)
+    return NotImplemented if method == "__radd__" else getattr(results, method)(*args, **keywords)
+
+
+_METHODS_WITHOUT_ROWS = {"__new__", "__init__", "__doc__", "__hash__", "__getattribute__", "__class_getitem__", "__sizeof__"}
+for _method in {*vars(list), "__radd__", "__reduce_ex__"} - _METHODS_WITHOUT_ROWS:
+    setattr(_UnparsedResults, _method, functools.partialmethod(_call_with_rows, _method))
