@@ -60,10 +60,13 @@ func fillTable(t *Table, results iter.Seq2[*volleyv1.Child, error]) (_ *Table, e
 func (t *Table) addRows(results iter.Seq2[*volleyv1.Child, error]) error {
 	t.byKey = map[string]*Column{}
 	w, offset := bufio.NewWriterSize(t.file, 256<<10), int64(0)
+	var paramTypes *string // each row needs them, since any may come first
 	for c, err := range results {
 		if err != nil {
 			return err
 		}
+		paramTypes = cmp.Or(c.ParamTypes, paramTypes)
+		c.ParamTypes = paramTypes
 		encoded, err := proto.Marshal(c)
 		if err != nil {
 			return err
@@ -91,6 +94,10 @@ func (t *Table) addRows(results iter.Seq2[*volleyv1.Child, error]) error {
 func (t *Table) visitCells(c *volleyv1.Child, visit func(key string, cell Cell)) {
 	visitMembers(paramPrefix, c.GetParams(), 0, visit)
 	visitMembers(outputPrefix, c.GetOutput(), 0, visit)
+	if t.kind != export.Tasks {
+		visitMembers(paramPrefix, export.Unpickled(c.GetParams(), export.ItemKey), 0, visit)
+		visitMembers(outputPrefix, export.Unpickled(c.GetOutput(), export.ValueKey), 0, visit)
+	}
 	if !t.derived {
 		export.VisitFixedCells(c, t.kind, func(name, value string) { visit(name, Cell(value)) })
 	}

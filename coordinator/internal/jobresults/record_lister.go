@@ -302,7 +302,7 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 		if v, ok := l.metricOfRecord(c); ok {
 			c.Metric = &v
 		}
-		c.Params = text.Valid(string(fields))
+		c.Params, c.ParamTypes = text.Valid(string(fields)), l.points.Records.FieldTypes(c.GetIndex())
 		l.points.SetDestinations(request.FormatID(l.job), c)
 		if hasParts {
 			c.Params = withoutLargeFields(c.GetParams())

@@ -22,6 +22,7 @@ import (
 // SendRows sends rows in messages of bounded size, since the rendered records
 // of a map may be long.
 func SendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], tasks []*volleyv1.Child, ranked uint64) error {
+	dropRepeatedTypes(tasks)
 	for len(tasks) > 0 {
 		n, size := 0, 0
 		for n < len(tasks) && size < MaxPageBytes {
@@ -35,6 +36,15 @@ func SendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], t
 		tasks = tasks[n:]
 	}
 	return nil
+}
+
+// dropRepeatedTypes leaves Child.param_types in the first row, and where it changes.
+func dropRepeatedTypes(tasks []*volleyv1.Child) {
+	for n := len(tasks) - 1; n > 0; n-- {
+		if tasks[n].ParamTypes != nil && tasks[n].GetParamTypes() == tasks[n-1].GetParamTypes() {
+			tasks[n].ParamTypes = nil
+		}
+	}
 }
 
 const (

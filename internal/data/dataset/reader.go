@@ -237,6 +237,20 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 	return r.set.selected.keepMembers(out, len(dst)), nil
 }
 
+// FieldTypes returns Child.param_types for the record that was just read; nil if the data set is not Parquet.
+func (r *Reader) FieldTypes(record uint64) *string {
+	c, dialects := &r.cursor, r.set.index.dialects
+	switch {
+	case len(dialects) == 0 || dialects[0].Format != table.Parquet:
+		return nil
+	case c.r == nil || record+1 != c.next: // a row has added it
+		return new("")
+	case c.types == nil:
+		c.types = new(encodeFieldTypes(c.r))
+	}
+	return c.types
+}
+
 // addAbsentMembers gives the sample that is text[start:] a null for each ending that it lacks.
 func (r *Reader) addAbsentMembers(text []byte, start int) []byte {
 	if r.cursor.view.NoBulk {

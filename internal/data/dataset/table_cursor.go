@@ -28,6 +28,8 @@ type tableCursor struct {
 	// comma before each.
 	partitions []table.Field
 	members    []byte
+	// types is nil until Reader.FieldTypes asks.
+	types *string
 
 	next uint64 // the record that r reads next
 	last []byte // record next-1, or nil
@@ -116,6 +118,6 @@ func (c *tableCursor) open(file int) error {
 		return err
 	}
 	r.SetView(c.view)
-	c.r = r
+	c.r, c.types = r, nil
 	return nil
 }

@@ -3,9 +3,12 @@
 package export
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/data/columntype"
 )
 
 // maxColumns bounds the header of a format that has one, and the keys of an object that are kept apart.
@@ -32,6 +35,15 @@ type column struct {
 	literals map[float64]value
 	// ambiguous: two literals are the same number, such as 3.1 and 3.10. Then all are text.
 	ambiguous bool
+	// declared is the type that the values of a parameter or an output had before they became JSON, or nil.
+	declared *columntype.Type
+	// arrowType is the first columntype.Type.Arrow, which arrowRows have had. It holds only if these are all rows.
+	arrowType string
+	arrowRows uint64
+	// hasUndeclared: some value came without a type, so the declared one may not hold it.
+	hasUndeclared bool
+	// isStored: some row has this parameter or output itself, and not only its pickle.
+	isStored bool
 
 	// The numbers of values. leaves are all but the objects that have members, also null.
 	leaves, lists, objects uint64
@@ -208,6 +220,7 @@ func (c *column) convert(v value, own bool) value {
 // absorb adds what another column has seen.
 func (c *column) absorb(other *column) {
 	c.addKind(other.kind)
+	c.hasUndeclared = c.hasUndeclared || other.hasUndeclared
 	c.mixed, c.wide, c.nonFinite = c.mixed || other.mixed, c.wide || other.wide, c.nonFinite || other.nonFinite
 	c.leaves, c.lists, c.objects = c.leaves+other.leaves, c.lists+other.lists, c.objects+other.objects
 	if other.element != nil {
@@ -220,6 +233,15 @@ func (c *column) absorb(other *column) {
 	for _, m := range other.members.list {
 		c.member(m.name).absorb(m)
 	}
+}
+
+// declare widens the declared type.
+func (c *column) declare(t *columntype.Type) {
+	if c.declared == nil {
+		c.declared = &columntype.Type{}
+	}
+	c.declared.Merge(t)
+	c.arrowType = cmp.Or(c.arrowType, t.Arrow)
 }
 
 func (c *column) listElement() *column {

@@ -28,6 +28,10 @@
 // that are written stay in proportion to the values that were reported. A value that is not there
 // is empty in CSV, else null.
 //
+// The pickles of Python's volley.map stay, and give the columns item and value besides. Those, and the fields of
+// records from Parquet, come with a declared type (package columntype). Parquet has that type wherever all values
+// of a column agree on it.
+//
 // # Two passes
 //
 // The columns and their types are known only when the last row has been seen: a

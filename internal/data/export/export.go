@@ -116,7 +116,9 @@ func writeRows(w io.Writer, f Format, eachRow func(func([]cell) error) error, l 
 	case YAML:
 		e = newObjects(l, parsedObjects{render.NewArray(buf, render.FormatYAML)})
 	case Parquet:
-		e = newParquet(buf, l.columns)
+		if e, err = newParquet(buf, l.columns); err != nil {
+			return 0, err
+		}
 	case XLSX:
 		sheet, err := newSheet(buf, l.columns)
 		if err != nil {

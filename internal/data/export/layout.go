@@ -58,12 +58,14 @@ func newLayout(s *schema, rowCount uint64, o Options) (*layout, error) {
 		taken[f.column.name] = true
 	}
 	l.addFixed(before)
-	l.addReported(s, &s.params, rowCount, taken)
-	l.addReported(s, &s.outputs, rowCount, taken)
+	lateParams := l.addReported(s, &s.params, rowCount, taken)
+	lateOutputs := l.addReported(s, &s.outputs, rowCount, taken)
 	if s.format.hasHeader() && len(l.columns) > maxColumns {
 		return nil, fmt.Errorf("the tasks report more than %d different names, too many for a table; -o jsonl has no such limit", maxColumns)
 	}
 	l.addFixed(after)
+	l.addPlaced(lateParams, "param", taken)
+	l.addPlaced(lateOutputs, "output", taken)
 	if len(l.columns) == 0 {
 		return nil, errors.New("there is no column to write: no task has parameters or has reported a value")
 	}
@@ -118,8 +120,9 @@ func (l *layout) addFixed(list []fixedColumn) {
 	}
 }
 
-// addReported adds the columns of the parameters or of the outputs, under names that are not taken.
-func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken map[string]bool) {
+// addReported adds the columns of the parameters or of the outputs, under names that are not taken. It returns
+// instead those that only pickles have, which go behind the columns that scripts count.
+func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken map[string]bool) (late []placedColumn) {
 	isParam, noun, g := true, "param", &l.gatherings[0]
 	keys := group.members.list
 	if group == &s.outputs {
@@ -131,6 +134,9 @@ func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken ma
 	var all extent
 	extents := make([]extent, len(keys))
 	for i, c := range keys {
+		if c.arrowRows < rowCount {
+			c.arrowType = ""
+		}
 		extents[i] = c.settleKeys(rowCount)
 		all.columns, all.values = all.columns+extents[i].columns, all.values+extents[i].values
 	}
@@ -146,11 +152,15 @@ func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken ma
 			from.gathering, rare = g, append(rare, placedColumn{column: c, path: c.name})
 			continue
 		}
+		list := &placed
+		if !c.isStored && l.format != Table {
+			list = &late
+		}
 		if !l.format.nestsObjects() {
-			placed = appendSpread(placed, c, c.name)
+			*list = appendSpread(*list, c, c.name)
 			continue
 		}
-		placed = append(placed, placedColumn{c, c.name, c.firstOccurrence()})
+		*list = append(*list, placedColumn{c, c.name, c.firstOccurrence()})
 		if s.rows == Tasks && !isParam && c.name == metricsKey { // a metric has its column in every format
 			placed = appendMembers(placed, c, c.name)
 		}
@@ -164,14 +174,19 @@ func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken ma
 		g.column.settleKeys(0)
 		placed = append(placed, placedColumn{column: g.column, path: noun + "s"})
 	}
-	for _, c := range placed {
-		l.columns = append(l.columns, l.writtenColumn(c.column, takeName(c.path, noun, taken)))
-		c.position = len(l.columns)
-	}
+	l.addPlaced(placed, noun, taken)
 	if !l.format.hasHeader() { // there they stand beside the others
 		for _, c := range rare {
 			c.name = takeName(c.path, noun, taken)
 		}
+	}
+	return late
+}
+
+func (l *layout) addPlaced(placed []placedColumn, noun string, taken map[string]bool) {
+	for _, c := range placed {
+		l.columns = append(l.columns, l.writtenColumn(c.column, takeName(c.path, noun, taken)))
+		c.position = len(l.columns)
 	}
 }
 

@@ -3,11 +3,16 @@
 package export
 
 import (
+	"bytes"
+	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/volley-batch/volley/internal/data/columntype"
+	"github.com/volley-batch/volley/internal/data/parquetpart"
 	"github.com/volley-batch/volley/internal/data/rows"
 )
 
@@ -32,6 +37,9 @@ type levels struct {
 type parquetEncoder struct {
 	w     *parquet.GenericWriter[any]
 	types []*parquetType
+	names []string
+	// err is about a value of the current row that its declared type does not hold.
+	err error
 	// leaves has the values of the current row for each leaf column.
 	leaves [][]parquet.Value
 	// batch has the rows that the writer has not got, as parts of values.
@@ -43,22 +51,61 @@ type parquetEncoder struct {
 	fields [maxDepth][]value
 }
 
-func newParquet(w io.Writer, cols []*column) *parquetEncoder {
+func newParquet(w io.Writer, cols []*column) (*parquetEncoder, error) {
 	e, g, leaves := &parquetEncoder{}, orderedGroup{Group: parquet.Group{}}, 0
 	for _, c := range cols {
-		t, node := newParquetType(c, 0, leaves)
+		t, node := newParquetType(c, c.declared, 0, leaves)
 		g.Group[c.name], g.names = node, append(g.names, c.name)
 		e.types, leaves = append(e.types, t), t.endLeaf
 	}
-	e.leaves = make([][]parquet.Value, leaves)
-	e.w = parquet.NewGenericWriter[any](w, parquet.NewSchema("result", g),
-		parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(rowGroupRows), parquet.CreatedBy("volley", "", ""))
-	return e
+	e.leaves, e.names = make([][]parquet.Value, leaves), g.names
+	schema := parquet.NewSchema("result", g)
+	options := []parquet.WriterOption{schema, parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(rowGroupRows), parquet.CreatedBy("volley", "", "")}
+	for _, t := range e.types {
+		for _, leaf := range t.appendUnboundedLeaves(nil) {
+			path := schema.Columns()[leaf]
+			options = append(options, parquet.SkipPageBounds(path...), parquet.SkipPageStatistics(path...))
+		}
+	}
+	if slices.ContainsFunc(cols, func(c *column) bool { return c.arrowType != "" }) { // pyarrow reads no categories from the default
+		options = append(options, parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
+	}
+	e.w = parquet.NewGenericWriter[any](w, options...)
+	return e, addArrowSchema(e.w, cols)
+}
+
+// addArrowSchema notes in the footer the types that Parquet lacks, if a column has one.
+func addArrowSchema(w *parquet.GenericWriter[any], cols []*column) error {
+	types := map[string]string{}
+	for _, c := range cols {
+		if c.arrowType != "" {
+			types[c.name] = c.arrowType
+		}
+	}
+	if len(types) == 0 {
+		return nil
+	}
+	var empty bytes.Buffer // the library shows the elements of a schema only in a file
+	if err := parquet.NewGenericWriter[any](&empty, w.Schema()).Close(); err != nil {
+		return err
+	}
+	file, err := parquet.OpenFile(bytes.NewReader(empty.Bytes()), int64(empty.Len()))
+	if err != nil {
+		return err
+	}
+	pair, err := parquetpart.ArrowSchemaWith(file.Metadata().Schema, types)
+	if err == nil {
+		w.SetKeyValueMetadata(pair.Key, pair.Value)
+	}
+	return err
 }
 
 func (e *parquetEncoder) row(cells []value) error {
 	for i, v := range cells {
 		e.addValue(e.types[i], v, levels{})
+		if e.err != nil {
+			return fmt.Errorf("column %.60q: %w", e.names[i], e.err)
+		}
 		e.groupBytes += len(v.text)
 	}
 	start := len(e.values)
@@ -87,15 +134,12 @@ func (e *parquetEncoder) addValue(t *parquetType, v value, at levels) {
 	inner := levels{at.definition + 1, at.repetition, at.repeated + 1, at.depth + 1}
 	switch t.shape {
 	case asScalar:
-		e.addLeaf(t.firstLeaf, parquetScalar(t.kind, v), at)
+		e.addLeaf(t.firstLeaf, e.scalarValue(t, v), at)
 	case asJSON:
 		e.addLeaf(t.firstLeaf, parquet.ByteArrayValue(v.appendJSON(nil)), at)
 	case asList:
 		if v.kind == kindVector {
-			for f := range vectorElements(v) {
-				e.addValue(t.children[0], floatValue(f), inner)
-				inner.repetition = inner.repeated
-			}
+			e.addVector(t.children[0], v, inner)
 			return
 		}
 		elements := e.walker.elements(v.text, at.depth)
@@ -109,7 +153,7 @@ func (e *parquetEncoder) addValue(t *parquetType, v value, at levels) {
 	case asMap:
 		members := e.walker.members(v.text, at.depth)
 		for _, m := range members {
-			e.addLeaf(t.firstLeaf, parquet.ByteArrayValue([]byte(rows.Unquote(m.Key))), inner)
+			e.addLeaf(t.firstLeaf, e.scalarValue(t, textValue(rows.Unquote(m.Key))), inner)
 			e.addValue(t.children[0], parseValue(m.Value), inner)
 			inner.repetition = inner.repeated
 		}
@@ -129,6 +173,20 @@ func (e *parquetEncoder) addValue(t *parquetType, v value, at levels) {
 	}
 }
 
+// addVector adds the elements of a vector, the first at the given levels.
+func (e *parquetEncoder) addVector(element *parquetType, v value, at levels) {
+	isFloat32 := element.kind == kindFloat32 || element.declared == columntype.Scalar{Kind: columntype.Float, Bits: 32}
+	leaf := element.firstLeaf
+	for f := range vectorElements(v) {
+		if isFloat32 { // an embedding
+			e.leaves[leaf] = append(e.leaves[leaf], parquet.FloatValue(float32(f)).Level(at.repetition, at.definition+1, leaf))
+		} else {
+			e.addValue(element, floatValue(f), at)
+		}
+		at.repetition = at.repeated
+	}
+}
+
 func (e *parquetEncoder) addNulls(t *parquetType, at levels) {
 	for leaf := t.firstLeaf; leaf < t.endLeaf; leaf++ {
 		e.addLeaf(leaf, parquet.NullValue(), at)
@@ -137,6 +195,25 @@ func (e *parquetEncoder) addNulls(t *parquetType, at levels) {
 
 func (e *parquetEncoder) addLeaf(leaf int, v parquet.Value, at levels) {
 	e.leaves[leaf] = append(e.leaves[leaf], v.Level(at.repetition, at.definition, leaf))
+}
+
+// scalarValue returns a scalar, or the key of a map, in its type. It may set e.err.
+func (e *parquetEncoder) scalarValue(t *parquetType, v value) parquet.Value {
+	switch declared := t.declared.Kind; {
+	case declared == "":
+		return parquetScalar(t.kind, v)
+	case declared == columntype.Float && (v.kind == kindFloat || v.kind == kindLiteral):
+		return t.declared.FloatValue(v.float())
+	case v.kind == kindInt && (declared == columntype.Uint || declared == columntype.Int):
+		return t.declared.IntValue(v.int())
+	case v.kind == kindFloat: // a decimal, which is a number only if a float keeps its digits
+		v = textValue(strconv.FormatFloat(v.float(), 'f', -1, 64))
+	}
+	parsed, err := t.declared.ParseValue(v.String())
+	if err != nil {
+		e.err = fmt.Errorf("%.60q does not fit the type %s: %w; -o jsonl has no types", v.String(), t.declared.ParquetNode().Type(), err)
+	}
+	return parsed
 }
 
 // parquetScalar returns a scalar in the type of its column.

@@ -44,8 +44,9 @@ func (p *Parts) FixColumns() (signature string, err error) {
 	for _, c := range p.layout.columns {
 		fmt.Fprintf(hash, "%s %q ", s.format, c.name)
 		if s.format == Parquet {
-			_, node := newParquetType(c, 0, 0)
+			_, node := newParquetType(c, c.declared, 0, 0)
 			fmt.Fprintln(hash, parquet.NewSchema("", parquet.Group{"column": node}))
+			fmt.Fprint(hash, c.arrowType)
 		} else {
 			fmt.Fprintln(hash, c.kind, c.ambiguous)
 		}

@@ -3,9 +3,13 @@
 package export
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
+	"github.com/xuri/excelize/v2"
+
+	"github.com/volley-batch/volley/internal/data/columntype"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -36,6 +40,12 @@ type schema struct {
 	// state is that of the last row, whose name is costly to find.
 	state     volleyv1.JobState
 	stateName string
+	// paramTypes are those of the last Child.param_types, which was paramTypesText. The columns have yet to get new ones.
+	paramTypes       map[string]*columntype.Type
+	paramTypesText   string
+	hasNewParamTypes bool
+	// isUndeclared: the cell that is being observed has no type.
+	isUndeclared bool
 	// These are buffers.
 	members, fields []rows.Member
 	cells           []cell
@@ -59,17 +69,47 @@ func (s *schema) observe(c *volleyv1.Child) []cell {
 		state = render.TaskState(c)
 	}
 	s.cells = appendFixedCells(s.cells[:0], c, state, s.rows)
-	s.fields = s.addDocument(&s.params, c.Params, s.fields)
-	s.members = s.addDocument(&s.outputs, c.Output, s.members)
+	s.readParamTypes(c)
+	s.fields = s.addDocument(&s.params, c.Params, s.paramTypes, s.fields)
+	s.members = s.addDocument(&s.outputs, c.Output, nil, s.members)
 	if s.rows != Tasks {
 		s.noteOwnKeys()
+		s.addUnpickled(&s.params, s.fields, ItemKey)
+		s.addUnpickled(&s.outputs, s.members, ValueKey)
 	}
 	return s.cells
 }
 
+func (s *schema) readParamTypes(c *volleyv1.Child) {
+	s.hasNewParamTypes = s.format == Parquet && c.ParamTypes != nil && c.GetParamTypes() != s.paramTypesText
+	if !s.hasNewParamTypes {
+		return
+	}
+	s.paramTypes, s.paramTypesText = nil, c.GetParamTypes()
+	var record columntype.Type
+	if err := json.Unmarshal([]byte(s.paramTypesText), &record); err == nil { // else the values tell the types
+		s.paramTypes = record.Members
+	}
+}
+
+// addUnpickled adds a cell for the value that the members have as a pickle, if they do.
+func (s *schema) addUnpickled(group *column, members []rows.Member, key string) {
+	doc, t, ok := unpickleMember(members, key)
+	if !ok || s.format == XLSX && len(doc) > excelize.TotalCellChars { // its pickle may still fit
+		return
+	}
+	c := s.addCell(group, key, s.cellValue(doc), t != nil)
+	if s.format == Parquet && t != nil {
+		c.declare(t)
+	}
+	if group == &s.outputs {
+		s.ownKeys[key] = true
+	}
+}
+
 // addDocument adds a cell for each member of a JSON object, and returns the members in buf. Any other
 // document is added whole, under the empty name.
-func (s *schema) addDocument(group *column, doc string, buf []rows.Member) []rows.Member {
+func (s *schema) addDocument(group *column, doc string, types map[string]*columntype.Type, buf []rows.Member) []rows.Member {
 	if group.members.next = 0; doc == "" {
 		return buf[:0]
 	}
@@ -77,11 +117,20 @@ func (s *schema) addDocument(group *column, doc string, buf []rows.Member) []row
 	doc = text.Valid(doc)
 	members, isObject := rows.AppendMembers(buf[:0], doc)
 	if !isObject {
-		s.addCell(group, "", checkedValue(doc))
+		s.addCell(group, "", checkedValue(doc), false).isStored = true
 		return members[:0]
 	}
 	for _, m := range members {
-		s.addCell(group, rows.Unquote(m.Key), s.cellValue(m.Value))
+		name := rows.Unquote(m.Key)
+		t := types[name]
+		c := s.addCell(group, name, s.cellValue(m.Value), t != nil)
+		c.isStored = true
+		if t != nil && s.hasNewParamTypes {
+			c.declare(t)
+		}
+		if t != nil && t.Arrow == c.arrowType {
+			c.arrowRows++
+		}
 	}
 	return members
 }
@@ -95,7 +144,8 @@ func (s *schema) cellValue(member string) value {
 	return compactValue(member)
 }
 
-func (s *schema) addCell(group *column, name string, v value) {
+func (s *schema) addCell(group *column, name string, v value, isDeclared bool) *column {
+	s.isUndeclared = !isDeclared
 	c := group.members.lookUpOrAdd(name)
 	if c.slot == 0 {
 		c.slot, s.reported = fixedSlots+len(s.reported), append(s.reported, c)
@@ -106,10 +156,12 @@ func (s *schema) addCell(group *column, name string, v value) {
 	}
 	s.observeValue(c, v, depth, group == &s.params)
 	s.cells = append(s.cells, cell{c.slot, v})
+	return c
 }
 
 // observeValue notes a value in its column, and what it holds in those below.
 func (s *schema) observeValue(c *column, v value, depth int, isParam bool) {
+	c.hasUndeclared = c.hasUndeclared || s.isUndeclared && v.kind != kindNone
 	if v.kind == kindObject && v.text != "{}" {
 		if c.objects++; c.firstObject == 0 {
 			c.firstObject = s.nextOccurrence()
@@ -133,6 +185,7 @@ func (s *schema) observeValue(c *column, v value, depth int, isParam bool) {
 	case kindVector:
 		c.lists++
 		c.listElement().addVector(v)
+		c.element.hasUndeclared = c.element.hasUndeclared || s.isUndeclared
 	case kindList:
 		if c.lists++; s.format == Parquet && depth < maxDepth { // the only format with types for elements
 			for _, element := range s.walker.elements(v.text, depth) {

@@ -49,6 +49,7 @@ func notParquet(name string, head []byte) error {
 // of a row, from 0.
 type parquetReader struct {
 	src    Source
+	footer *format.FileMetaData
 	layout []format.RowGroup // where the pages of groups are
 	names  []string          // of the columns
 	root   *parquetNode
@@ -87,7 +88,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	}
 	p.stored = p.root.children
 	p.arrowSchema, _ = f.Lookup("ARROW:schema")
-	p.groups, p.layout = f.RowGroups(), f.Metadata().RowGroups
+	p.footer, p.groups, p.layout = f.Metadata(), f.RowGroups(), f.Metadata().RowGroups
 	var rows int64
 	for _, g := range p.groups {
 		if g.NumRows() < 0 || rows+g.NumRows() < 0 || len(g.ColumnChunks()) != len(p.root.columns) {

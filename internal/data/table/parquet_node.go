@@ -9,6 +9,8 @@ import (
 
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/data/columntype"
 )
 
 // maxParquetDepth bounds the nesting of a schema.
@@ -142,6 +144,29 @@ func (n *parquetNode) setShape(e *format.SchemaElement) error {
 // hasMixedDecimals reports whether a leaf at or below n has given both numbers and texts.
 func (n *parquetNode) hasMixedDecimals() bool {
 	return n.gaveNumber && n.gaveText || slices.ContainsFunc(n.children, (*parquetNode).hasMixedDecimals)
+}
+
+// addFieldType gives t the type of what appendField appends.
+func (n *parquetNode) addFieldType(t *columntype.Type) {
+	if n.repeated && n.shape != shapeEntry {
+		t = t.AddElement()
+	}
+	switch n.shape {
+	case shapeLeaf:
+		t.Scalar = columntype.ScalarOfElement(n.element)
+	case shapeWrapper:
+		n.children[0].addFieldType(t)
+	case shapeEntry:
+		t.Key = columntype.Scalar{Kind: columntype.Text}
+		if key := n.children[0]; key.shape == shapeLeaf && !key.optional && !key.repeated {
+			t.Key = columntype.ScalarOfElement(key.element)
+		}
+		n.children[1].addFieldType(t.AddElement())
+	case shapeObject:
+		for _, c := range n.children {
+			c.addFieldType(t.AddMember(c.name))
+		}
+	}
 }
 
 // appendField appends what the parent has in this field: null, a value, or a list

@@ -3,12 +3,10 @@
 package table
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"math/big"
 	"strconv"
 	"strings"
@@ -20,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/volley-batch/volley/internal/data/columntype"
 	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
@@ -45,7 +44,7 @@ func newScalarWriter(e *format.SchemaElement) scalarWriter {
 	case *format.TimeType:
 		return timeWriter(t.Unit.Value.Duration(), time.TimeOnly, false)
 	case *format.TimestampType:
-		return timeWriter(t.Unit.Value.Duration(), dateAndTime, t.IsAdjustedToUTC)
+		return timeWriter(t.Unit.Value.Duration(), columntype.DateAndTime, t.IsAdjustedToUTC)
 	case *format.IntType:
 		if !t.IsSigned {
 			return writeUnsigned
@@ -68,9 +67,9 @@ func newScalarWriter(e *format.SchemaElement) scalarWriter {
 	case deprecated.TimeMicros:
 		return timeWriter(time.Microsecond, time.TimeOnly, false)
 	case deprecated.TimestampMillis:
-		return timeWriter(time.Millisecond, dateAndTime, true)
+		return timeWriter(time.Millisecond, columntype.DateAndTime, true)
 	case deprecated.TimestampMicros:
-		return timeWriter(time.Microsecond, dateAndTime, true)
+		return timeWriter(time.Microsecond, columntype.DateAndTime, true)
 	case deprecated.Interval:
 		return writeInterval
 	case deprecated.Uint8, deprecated.Uint16, deprecated.Uint32, deprecated.Uint64:
@@ -86,13 +85,13 @@ func writePhysical(dst []byte, v *parquet.Value) ([]byte, error) {
 	case parquet.Int32, parquet.Int64:
 		return strconv.AppendInt(dst, integer(v), 10), nil
 	case parquet.Float:
-		return appendFloat(dst, float64(v.Float()), 32), nil
+		return columntype.AppendFloat(dst, float64(v.Float()), 32), nil
 	case parquet.Double:
-		return appendFloat(dst, v.Double(), 64), nil
+		return columntype.AppendFloat(dst, v.Double(), 64), nil
 	case parquet.Int96: // a timestamp of Spark or Impala: nanoseconds, and the Julian day
 		const unixEpochDay = 2440588
 		i := v.Int96()
-		return appendTime(dst, time.Unix((int64(i[2])-unixEpochDay)*86400, int64(i[1])<<32|int64(i[0])), dateAndTime, false), nil
+		return columntype.AppendTime(dst, time.Unix((int64(i[2])-unixEpochDay)*86400, int64(i[1])<<32|int64(i[0])), columntype.DateAndTime, false), nil
 	}
 	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.ByteArray()), '"'), nil
 }
@@ -145,41 +144,7 @@ func writeFloat16(dst []byte, v *parquet.Value) ([]byte, error) {
 	if len(b) != 2 {
 		return dst, errors.New("a FLOAT16 does not have two bytes")
 	}
-	exponent, fraction := int(b[1]>>2&31), float64(int(b[1]&3)<<8|int(b[0]))
-	var f float64
-	switch {
-	case exponent == 0:
-		f = math.Ldexp(fraction, -24)
-	case exponent < 31:
-		f = math.Ldexp(1024+fraction, exponent-25)
-	case fraction == 0:
-		f = math.Inf(1)
-	default:
-		f = math.NaN()
-	}
-	if b[1]&0x80 != 0 {
-		f = -f
-	}
-	return appendFloat(dst, f, 32), nil
-}
-
-// appendFloat writes 1.0 and not 1: readers type a value by its looks.
-func appendFloat(dst []byte, f float64, bits int) []byte {
-	switch abs := math.Abs(f); {
-	case math.IsNaN(f):
-		return append(dst, `"NaN"`...)
-	case math.IsInf(f, 1):
-		return append(dst, `"Infinity"`...)
-	case math.IsInf(f, -1):
-		return append(dst, `"-Infinity"`...)
-	case abs != 0 && (abs < 1e-6 || abs >= 1e21):
-		return strconv.AppendFloat(dst, f, 'e', -1, bits)
-	}
-	from := len(dst)
-	if dst = strconv.AppendFloat(dst, f, 'f', -1, bits); bytes.IndexByte(dst[from:], '.') < 0 {
-		dst = append(dst, ".0"...)
-	}
-	return dst
+	return columntype.AppendFloat(dst, columntype.Float16FromBits(binary.LittleEndian.Uint16(b)), 32), nil
 }
 
 // decimalWriter writes numbers with all their digits. A fraction that readers of
@@ -216,10 +181,8 @@ func decimalWriter(scale int) scalarWriter {
 	}
 }
 
-const dateAndTime = "2006-01-02T15:04:05"
-
 func writeDate(dst []byte, v *parquet.Value) ([]byte, error) {
-	return appendTime(dst, time.Unix(integer(v)*86400, 0), time.DateOnly, false), nil
+	return columntype.AppendTime(dst, time.Unix(integer(v)*86400, 0), time.DateOnly, false), nil
 }
 
 // writeInterval writes months, days and milliseconds as a duration of ISO 8601, such as P1M2DT90.5S.
@@ -244,22 +207,6 @@ func timeWriter(unit time.Duration, layout string, utc bool) scalarWriter {
 	perSecond := int64(time.Second / unit)
 	return func(dst []byte, v *parquet.Value) ([]byte, error) {
 		n := integer(v)
-		return appendTime(dst, time.Unix(n/perSecond, n%perSecond*int64(unit)), layout, utc), nil
+		return columntype.AppendTime(dst, time.Unix(n/perSecond, n%perSecond*int64(unit)), layout, utc), nil
 	}
-}
-
-// appendTime writes ISO 8601, with 0, 3, 6 or 9 digits for a second's fraction.
-func appendTime(dst []byte, t time.Time, layout string, utc bool) []byte {
-	t = t.UTC()
-	dst = t.AppendFormat(append(dst, '"'), layout)
-	if t.Nanosecond() != 0 {
-		dst = t.AppendFormat(dst, ".000000000")
-		for bytes.HasSuffix(dst, []byte("000")) {
-			dst = dst[:len(dst)-3]
-		}
-	}
-	if utc {
-		dst = append(dst, 'Z')
-	}
-	return append(dst, '"')
 }

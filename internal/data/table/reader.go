@@ -7,6 +7,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
+
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/data/columntype"
 )
 
 // Limits of a file.
@@ -148,6 +152,17 @@ func (r *Reader) Dialect() Dialect { return *r.dialect }
 
 // Columns is [Dialect.Columns].
 func (r *Reader) Columns() []string { return r.dialect.Columns() }
+
+// ParquetTypes returns the type of the records and the footer of a Parquet file, and nil for any other.
+func (r *Reader) ParquetTypes() (*columntype.Type, *format.FileMetaData) {
+	p, ok := r.records.(*parquetReader)
+	if !ok {
+		return nil, nil
+	}
+	record := &columntype.Type{}
+	p.root.addFieldType(record)
+	return record, p.footer
+}
 
 // Keys returns the keys of the JSON records read so far, in the order in which
 // they came. If there are more than MaxColumns, they are data and not names:

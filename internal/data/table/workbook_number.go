@@ -12,6 +12,8 @@ import (
 	"github.com/xuri/excelize/v2"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+
+	"github.com/volley-batch/volley/internal/data/columntype"
 )
 
 // numberFormat is what the format of a cell says about the meaning of its number. Rounding, separators,
@@ -78,7 +80,7 @@ func (f numberFormat) toJSON(stored string, date1904 bool) string {
 	if rounded, err := strconv.ParseFloat(strconv.FormatFloat(n, 'e', 14, 64), 64); err == nil {
 		n = rounded
 	}
-	return strings.TrimSuffix(string(appendFloat(nil, n, 64)), ".0")
+	return strings.TrimSuffix(string(columntype.AppendFloat(nil, n, 64)), ".0")
 }
 
 // timeToJSON converts a number of days.
@@ -95,11 +97,11 @@ func (f numberFormat) timeToJSON(days float64, date1904 bool) string {
 	t := time.UnixMilli(epoch.UnixMilli() + ms)
 	switch {
 	case f.elapsed && !f.date:
-		return fmt.Sprintf(`"%02d%s`, ms/(dayMs/24), appendTime(nil, t, ":04:05", false)[1:])
+		return fmt.Sprintf(`"%02d%s`, ms/(dayMs/24), columntype.AppendTime(nil, t, ":04:05", false)[1:])
 	case !f.date && ms < dayMs:
-		return string(appendTime(nil, t, time.TimeOnly, false))
+		return string(columntype.AppendTime(nil, t, time.TimeOnly, false))
 	case !f.time && ms%dayMs == 0:
-		return string(appendTime(nil, t, time.DateOnly, false))
+		return string(columntype.AppendTime(nil, t, time.DateOnly, false))
 	}
-	return string(appendTime(nil, t, dateAndTime, false))
+	return string(columntype.AppendTime(nil, t, columntype.DateAndTime, false))
 }
