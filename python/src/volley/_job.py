@@ -21,6 +21,9 @@ from ._results import Results
 
 JobSource = StrPath | Mapping[str, Any]
 
+# A larger table that tasks have written is turned into JSON only if its results are used as a list.
+_MAX_EAGER_RECORDS = 100
+
 
 class Job:
     """A job of `run`, `submit`, `sweep` or `job`. Threads may share it, and other processes may be given it."""
@@ -94,7 +97,9 @@ class Job:
         """Return the rows of `volley results` once the job has ended, or without `wait` those so far."""
         if wait:
             self.wait()
-        return Results(["results", self.id, *_to_flags(where=where)], self._cwd)
+        in_parts = self._seen.is_array and _has_parts(self.id, self._cwd)
+        lazy = in_parts and self._last_seen().total > _MAX_EAGER_RECORDS
+        return Results(["results", self.id, *_to_flags(where=where)], self._cwd, in_parts=in_parts, lazy=lazy)
 
     def outputs(self, *names: str, index: int | None = None, best: int | None = None, to: StrPath | None = None) -> list[Path]:
         """Wait, fetch the files that the job keeps as `outputs` into `to` or a folder NAME-ID, and return their paths."""
@@ -220,6 +225,12 @@ def start(
 def _describe_job(name: str, cwd: str) -> Progress:
     (fields,) = (event["progress"] for event in Connection(["describe", name], cwd=cwd) if "progress" in event)
     return parse_progress(fields)
+
+
+def _has_parts(job: str, cwd: str) -> bool:
+    """Tell whether the tasks of a job write its table."""
+    spec = json.loads(call("show", job, "--output=json", cwd=cwd)).get("spec") or {}
+    return bool((spec.get("results") or {}).get("writtenByTasks"))
 
 
 def _to_flags(**values: object) -> list[str]:

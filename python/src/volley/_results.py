@@ -3,7 +3,10 @@
 
 from __future__ import annotations
 
+import base64
+import contextlib
 import functools
+import importlib.util
 import json
 import mmap
 import os
@@ -55,11 +58,29 @@ def _parse_rows(lines: Iterable[bytes]) -> list[Row]:
     return rows
 
 
-class Results(list[Row]):
-    """The rows of `volley results`. All methods but `pandas` read the job again."""
+def _restore_fixed_sizes(table: Any) -> Any:
+    """Give arrays their shapes again. Beside failed records the file has plain lists, since pyarrow 25 cannot read others with nulls."""
+    import pyarrow
 
-    def __init__(self, command: Sequence[str], cwd: str) -> None:
-        self._command, self._cwd = command, cwd
+    encoded = (table.schema.metadata or {}).get(b"volley:schema")
+    for field in pyarrow.ipc.read_schema(pyarrow.py_buffer(base64.b64decode(encoded))) if encoded else ():
+        position = table.schema.get_field_index(field.name)
+        if position >= 0 and pyarrow.types.is_nested(table[position].type):
+            with contextlib.suppress(pyarrow.ArrowException):  # an older pyarrow lacks the cast
+                table = table.set_column(position, field.name, table[position].cast(field.type))
+    return table
+
+
+class Results(list[Row]):
+    """The rows of `volley results`. The methods read the job again, `pandas` only if the tasks have written its table."""
+
+    _in_parts = False
+
+    def __init__(self, command: Sequence[str], cwd: str, *, in_parts: bool = False, lazy: bool = False) -> None:
+        self._command, self._cwd, self._in_parts = command, cwd, in_parts
+        if lazy:
+            _defer_rows(self, None)
+            return
         file = self._export("jsonl")
         if os.fstat(file.fileno()).st_size > _MAX_EAGER_BYTES:
             _defer_rows(self, file)
@@ -80,7 +101,7 @@ class Results(list[Row]):
         """Return the `n` best rows by the job's metric, or by a column: "loss" for the lowest, "-score" for the highest."""
         if n < 1:
             raise ValueError(f"n is {n}, want 1 or more")
-        best = Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd)
+        best = Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd, in_parts=self._in_parts)
         if not best and any(row.get("state") == "SUCCEEDED" for row in self):
             filled = [name for name in self[0] if any(row[name] is not None for row in self)]
             warnings.warn(f"no row has a value for {by}; these columns have values: {', '.join(filled)}", stacklevel=2)
@@ -94,9 +115,11 @@ class Results(list[Row]):
         return Results([*history._command, f"--where=index in {sorted(indexes)}"], self._cwd)
 
     def pandas(self) -> Any:
-        """Return a pandas.DataFrame. It needs no pyarrow."""
+        """Return a pandas.DataFrame. It needs pyarrow only to keep the types of a table that the tasks have written."""
         import pandas
 
+        if self._in_parts and importlib.util.find_spec("pyarrow"):
+            return self.arrow().to_pandas()
         frame = pandas.DataFrame(list(self))
         if "startedAt" in frame:
             frame["startedAt"] = pandas.to_datetime(frame["startedAt"], utc=True, format="ISO8601")
@@ -117,6 +140,7 @@ class Results(list[Row]):
 
         with self._export("parquet") as file:
             table = pyarrow.parquet.ParquetFile(pyarrow.BufferReader(file.read())).read()
+        table = _restore_fixed_sizes(table)
         names = _name_columns(table.column_names)
         return table.select(list(names)).rename_columns(list(names.values()))
 
@@ -129,26 +153,31 @@ class Results(list[Row]):
 
 
 class _UnparsedResults(Results):
-    """Results whose rows are still in a file. Any method of a list parses them, and makes this a plain Results."""
+    """Results whose rows are still in a file, or not yet exported. Any method of a list parses them, and makes this a plain Results."""
 
-    _file: IO[bytes]
+    _file: IO[bytes] | None
 
 
 _parse_lock = threading.Lock()
 
 
-def _defer_rows(results: Any, file: IO[bytes]) -> None:
+def _defer_rows(results: Any, file: IO[bytes] | None) -> None:
     results.append(NotImplemented)  # C code that bypasses the methods must fail, and not see an empty table
     results._file, results.__class__ = file, _UnparsedResults
-    weakref.finalize(results, file.close)
+    if file:
+        weakref.finalize(results, file.close)
 
 
 def _parse_deferred_rows(results: Any) -> None:
     with _parse_lock:
         if type(results) is not _UnparsedResults:
             return
-        with mmap.mmap(results._file.fileno(), 0, access=mmap.ACCESS_READ) as text:  # forks would share the file's position
-            list.__init__(results, _parse_rows(iter(text.readline, b"")))
+        if results._file is None:
+            results._file = results._export("jsonl")
+            list.__init__(results, _parse_rows(results._file))
+        else:
+            with mmap.mmap(results._file.fileno(), 0, access=mmap.ACCESS_READ) as text:  # forks would share the file's position
+                list.__init__(results, _parse_rows(iter(text.readline, b"")))
         object.__setattr__(results, "__class__", Results)
         vars(results).pop("_file").close()
 
