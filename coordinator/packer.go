@@ -32,7 +32,9 @@ func (o *outputPacker) run(ctx context.Context) {
 	const worth = 1 << 20
 	led := false
 	var pause time.Time // after a failure
-	for last := uint64(0); clock.Sleep(ctx, packInterval) == nil; {
+	began := time.Now() // the last round, whose work counts towards the interval
+	for last := uint64(0); clock.Sleep(ctx, packInterval-time.Since(began)) == nil; {
+		began = time.Now()
 		if time.Now().Before(pause) {
 			continue
 		}

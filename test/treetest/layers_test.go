@@ -179,7 +179,7 @@ var layers = []layer{
 		folder: "coordinator/internal/jobresults",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/data/dataset",
-			"coordinator/blob", "coordinator/state", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/livehistory", "coordinator/internal/jobspec",
+			"coordinator/blob", "coordinator/state", "coordinator/engine", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/livehistory", "coordinator/internal/jobspec",
 		},
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
 	},

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -121,15 +122,20 @@ func (s *OutputStore) packRows(ctx context.Context, held []heldRows) (moved uint
 		return 0, nil
 	}
 	for _, h := range held {
+		// All blobs are journaled together. A commit for each falls behind a fast map, and snapshots then copy the backlog.
+		var commands []engine.Command
 		for part := range rows.Split(h.rows, PackSize) {
 			op := &journalv1.StoreRows{Job: h.job, Length: uint64(len(part)), Sum: state.OutputSum(part)}
 			if op.Digest, err = s.PutBlob(ctx, part); err != nil {
 				return moved, err
 			}
-			if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: op}}); err != nil {
-				return moved, err
+			commands = append(commands, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: op}}})
+		}
+		for i, outcome := range s.engine.DoAll(ctx, commands) {
+			if outcome.Err != nil {
+				return moved, outcome.Err
 			}
-			moved += op.GetLength()
+			moved += commands[i].Entry.GetStoreRows().GetLength()
 		}
 	}
 	return moved, nil
