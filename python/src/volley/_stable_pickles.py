@@ -49,7 +49,9 @@ def _is_set_of_texts(value: object) -> bool:
 
 def _reduce_model(model: Any) -> Any:
     """Models keep the names of some layers and buffers in sets."""
-    reduced: Any = model.__reduce_ex__(pickle.HIGHEST_PROTOCOL) if any(map(_is_set_of_texts, vars(model).values())) else ()
+    if not any(map(_is_set_of_texts, vars(model).values())):
+        return NotImplemented
+    reduced = model.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
     if len(reduced) < 3 or type(reduced[2]) is not dict:
         return NotImplemented
     state = {name: _SortedSet(value) if _is_set_of_texts(value) else value for name, value in reduced[2].items()}
