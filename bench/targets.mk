@@ -69,6 +69,12 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
 	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
 
+.PHONY: bench-batches
+bench-batches: build ## Time volley.map_batches beside a process pool and Daft (BATCHES='rows --kind masks', gpu, plan)
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/pip install --quiet cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 psutil==7.2.2 pyarrow==25.0.1
+	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python bench/batches/batch_times.py $(BATCHES)
+
 .PHONY: bench-functions
 bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
