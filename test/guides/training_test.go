@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/testing/buildtest"
-	"github.com/volley-batch/volley/internal/testing/guidetest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
@@ -21,10 +19,6 @@ import (
 const trials = 4
 
 const sweepFlags = " sweep.yaml --set concurrency=1 --set grace=2s"
-
-const downloadModel = `import sys, huggingface_hub
-huggingface_hub.snapshot_download("sentence-transformers/all-MiniLM-L6-v2", cache_dir=sys.argv[1],
-    allow_patterns=["config.json", "model.safetensors", "tokenizer*.json", "vocab.txt", "special_tokens_map.json"])`
 
 // training is a guide of docs/training.md.
 type training struct {
@@ -39,14 +33,7 @@ var trainings = []training{
 
 // TestTraining kills the first trial of each guide in its second and in its third epoch.
 func TestTraining(t *testing.T) {
-	python := guidetest.Python(t, "../../examples/training/requirements.txt")
-	models := filepath.Join(python, "../../models")
-	guidetest.RunOnline(t, filepath.Join(python, "python"), "-c", downloadModel, models)
-	bin := t.TempDir()
-	if err := buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley"); err != nil {
-		t.Fatal(err)
-	}
-	env := []string{"PATH=" + bin + ":" + python + ":" + os.Getenv("PATH"), "HF_HUB_CACHE=" + models, "HF_HUB_OFFLINE=1"}
+	env := installLibraries(t)
 	for _, guide := range trainings {
 		example := filepath.Dir(guide.jobFile)
 		t.Run(example+"/laptop", func(t *testing.T) { guide.killTaskAndCommand(newWorkspace(t, example, env...)) })

@@ -99,6 +99,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_SERVE_PROTOCOL", doc: "map with serve: the version of the protocol on the socket, 2. Older workers do not set it."},
 		{key: "VOLLEY_RECORDS", doc: "map with shard: the file with the records of the task."},
 		{key: "VOLLEY_RESULTS", doc: "map: the file to which the task writes a JSON object a line, a row for each record. In the task's own directory it is results.jsonl."},
+		{key: "VOLLEY_PART, VOLLEY_PARTS_DIR", doc: "map with results.writer: tasks: the Parquet file to which a task writes the rows of its shard, and the folder for the parts of a warm program."},
 		{key: "CUDA_VISIBLE_DEVICES, NVIDIA_VISIBLE_DEVICES", doc: "On nodes with GPUs: the UUIDs of the task's GPUs, unless the job sets them or has byNumber. A task without any has '' and 'void'."},
 		{key: "VOLLEY_GPU_SHARE, VOLLEY_GPU_MEMORY", doc: "gpu with a share: what the task has of each GPU, from 0 to 1 and in bytes."},
 		{key: "VOLLEY_CHECKPOINT_DIR, VOLLEY_REQUEUE", doc: "checkpoint: the directory that is saved; a file that the task creates to ask for its next attempt."},
