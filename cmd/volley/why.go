@@ -67,7 +67,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if err != nil {
 			return err
 		}
-		r := progress.Report{Job: d.Job, Noun: progress.Noun(d.Spec), Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
+		r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec), Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
 		if ref.String() == ref.ID { // the whole job
 			e.Remarks = append(readsRemarks(d.Spec, e), e.Remarks...)
 			r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
@@ -142,7 +142,7 @@ func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r 
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
 	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
-	if ref.String() == ref.ID {
+	if ref.String() == ref.ID && !r.Table.GetWrittenByTasks() { // good records may be in an open part
 		fmt.Fprint(a.out, progress.Alarm(r))
 	}
 	if err := progress.Remarks(a.out, r); err != nil {

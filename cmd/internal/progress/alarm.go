@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/failure"
@@ -16,6 +17,10 @@ import (
 
 // alarmFailures is how many failures without a success look like a mistake in the job.
 const alarmFailures = 3
+
+// openPartGrace is ample time for a process to close its first part. Until then its good records do not count as done,
+// while its failures count at once.
+const openPartGrace = 15 * time.Second
 
 // OnlyFails reports whether a job runs on although several of its tasks or records have failed, and it has done none.
 func OnlyFails(j *volleyv1.Job) bool {
@@ -60,5 +65,5 @@ func commonRecordError(records []*volleyv1.Child) string {
 	}) {
 		return ""
 	}
-	return records[0].GetStatusReason()
+	return why.RecordSummary(records[0].GetStatusReason())
 }

@@ -86,6 +86,8 @@ type Follower struct {
 	// warnedOfCommits is set once why.NeverCommitted has been shown.
 	warnedOfCommits bool
 	nextFetch       time.Time
+	// alarmAt is when Alarm is due; zero until the job OnlyFails.
+	alarmAt time.Time
 	// steps know why the steps of a flow wait, by the ids of their jobs.
 	steps map[string]*Follower
 }
@@ -150,7 +152,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		f.fetchDetails(ctx, job, now, false)
-		f.raiseAlarm(ctx, job)
+		f.raiseAlarm(ctx, job, now)
 		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
@@ -195,8 +197,18 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 	return nil
 }
 
-func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job) {
+func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job, now time.Time) {
 	if f.Alarm == nil || f.Stopping || !OnlyFails(job) {
+		return
+	}
+	if f.alarmAt.IsZero() {
+		f.alarmAt = now
+		d, _ := f.Client.Job(ctx, client.Ref{ID: job.GetId()}) // the watch reports a lasting error
+		if d.GetSpec().GetResults().GetWrittenByTasks() {
+			f.alarmAt = now.Add(openPartGrace)
+		}
+	}
+	if now.Before(f.alarmAt) {
 		return
 	}
 	if warning := f.Alarm(ctx, job); warning != "" {

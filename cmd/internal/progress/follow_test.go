@@ -33,6 +33,7 @@ type fake struct {
 	explain  error
 	tier     volleyv1.WaitTier
 	reason   string
+	spec     *volleyv1.JobSpec
 }
 
 func (f *fake) WatchJob(r *volleyv1.WatchJobRequest, s grpc.ServerStreamingServer[volleyv1.WatchJobResponse]) error {
@@ -48,7 +49,7 @@ func (f *fake) WatchJob(r *volleyv1.WatchJobRequest, s grpc.ServerStreamingServe
 }
 
 func (f *fake) DescribeJobs(_ context.Context, r *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
-	return &volleyv1.DescribeJobsResponse{Jobs: []*volleyv1.JobDetail{{Child: &volleyv1.Child{Index: 17, Params: `{"lr":0.5}`}}}}, nil
+	return &volleyv1.DescribeJobsResponse{Jobs: []*volleyv1.JobDetail{{Spec: f.spec, Child: &volleyv1.Child{Index: 17, Params: `{"lr":0.5}`}}}}, nil
 }
 
 func (f *fake) ExplainJob(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
@@ -379,5 +380,24 @@ func TestWaitHasTheStart(t *testing.T) {
 	p.Update(s, now.Add(time.Hour))
 	if got := plain.String(); got != "job 3 waits its turn; "+want+"\n" {
 		t.Errorf("the log has %q", got)
+	}
+}
+
+func TestAlarmWaitsForOpenParts(t *testing.T) {
+	t.Parallel()
+	job := &volleyv1.Job{Id: "1", Size: 9, Counts: &volleyv1.Counts{Failed: alarmFailures}}
+	for _, hasParts := range []bool{false, true} {
+		isRaised, now := false, time.Now()
+		f := Follower{Client: serve(t, &fake{spec: &volleyv1.JobSpec{Results: &volleyv1.ResultTable{WrittenByTasks: hasParts}}})}
+		f.Alarm = func(context.Context, *volleyv1.Job) string {
+			isRaised = true
+			return ""
+		}
+		f.raiseAlarm(t.Context(), job, now)
+		atOnce := isRaised
+		f.raiseAlarm(t.Context(), job, now.Add(openPartGrace))
+		if atOnce == hasParts || !isRaised {
+			t.Errorf("with parts %t: raised at once %t, in the end %t", hasParts, atOnce, isRaised)
+		}
 	}
 }

@@ -19,3 +19,16 @@ func TestFullHasOneExitCode(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordSummary(t *testing.T) {
+	t.Parallel()
+	for recordError, want := range map[string]string{
+		"KeyError: 1\nKeyError: 1\npickle: gAWV":                "KeyError: 1",
+		"KeyError: 1\nTraceback (most recent call last):\n  F…": "KeyError: 1",
+		"cannot read\nline 2":                                   "cannot read\nline 2",
+	} {
+		if got := RecordSummary(recordError); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

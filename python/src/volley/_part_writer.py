@@ -21,7 +21,7 @@ from ._part_file import PartFile, append_runs, measure_memory
 from ._task import Channel, to_json
 
 _QUEUE_BYTES = 4 << 20
-# A part stays open for this share of the process's age, within the bounds. A kill loses at most that much work.
+# A part stays open for this share of the time since the first row, within the bounds. A kill loses at most that much work.
 _OPEN_SHARE, _MIN_OPEN_SECONDS, _MAX_OPEN_SECONDS = 0.25, 1.5, 60
 
 
@@ -30,7 +30,7 @@ class PartWriter:
 
     def __init__(self, take_times: Callable[[], dict[str, float]]) -> None:
         self._folder, self._take_times = os.environ["VOLLEY_PARTS_DIR"], take_times
-        self._channel, self._started_at = Channel(), time.monotonic()
+        self._channel = Channel()
         self._changed = threading.Condition()
         self._schema: Any = None
         """Holds all rows so far. It only widens, so batches whose types alternate do not each get a part."""
@@ -96,7 +96,7 @@ class PartWriter:
             exit_process(f"{traceback.format_exc()}cannot write a part: {error}")
 
     def _write_parts(self) -> None:
-        part, due = None, 0.0
+        part, due, first_at = None, 0.0, 0.0
         while True:
             with self._changed:
                 if not self._changed.wait_for(lambda: self._queue, due - time.monotonic() if part else None):
@@ -110,8 +110,8 @@ class PartWriter:
                 part = None
             if rows:
                 if not part:
-                    part = PartFile(self._folder)
-                    due = now + min(max((now - self._started_at) * _OPEN_SHARE, _MIN_OPEN_SECONDS), _MAX_OPEN_SECONDS)
+                    part, first_at = PartFile(self._folder), first_at or now
+                    due = now + min(max((now - first_at) * _OPEN_SHARE, _MIN_OPEN_SECONDS), _MAX_OPEN_SECONDS)
                 part.append(rows)
             with self._changed:
                 self._queue.popleft()
