@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/partrows"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,6 +34,8 @@ type recordRow struct {
 	Fields, Values []resultField
 	Outputs        []fileLink
 	Image          *fileLink
+	// Error is the summary of the record's error.
+	Error string
 	// Task is an address, or empty.
 	Task string
 	// IsFurtherRow: the row before is of the same record.
@@ -70,6 +73,7 @@ func readRows(r *request) (*page, error) {
 
 func (p *rowsPage) addRow(c *volleyv1.Child) {
 	row := recordRow{Child: c, Fields: parseFields(c.GetParams()), Values: parseFields(c.GetOutput()), Outputs: linkOutputs(p.Job, firstRows(c.GetFiles(), maxRecordFiles))}
+	row.Error = why.RecordSummary(c.GetStatusReason())
 	row.IsFurtherRow = len(p.Rows) > 0 && p.Rows[len(p.Rows)-1].GetIndex() == c.GetIndex()
 	if c.RecordTask != nil {
 		row.Task = taskAddress(p.Job, c.GetRecordTask())

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -583,7 +584,7 @@ func (m *mapTask) nameFailures(verb string) string {
 }
 
 func (m *mapTask) nameFailure(f records.Failure) string {
-	message := strings.Join(strings.Fields(text.Clip(f.Message, maxNamedError)), " ")
+	message := strings.Join(strings.Fields(text.Clip(why.RecordSummary(f.Message), maxNamedError)), " ")
 	return m.reader.Describe(m.tracker.Record(f.Offset)) + " (" + message + ")"
 }
 

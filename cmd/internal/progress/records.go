@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -101,8 +102,8 @@ func FailedRecords(w io.Writer, r Report) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", r.Style.Red(render.Plural(total, "record")+" "+failedWord(r)+":"))
 	for _, c := range r.FailedRecords {
-		const most = 200 // cells; `volley results` has all of it
-		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(c.GetStatusReason()), most),
+		const most = 200 // cells; `volley results -o jsonl` has all of it
+		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(why.RecordSummary(c.GetStatusReason())), most),
 			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
 	}
 	more := "as a table"

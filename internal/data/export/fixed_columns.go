@@ -55,10 +55,10 @@ const (
 )
 
 // appendFixedCells appends the cells that a task has whatever it reports. state is the name of its state.
-func appendFixedCells(cells []cell, c *volleyv1.Child, state string, rows RowKind) []cell {
+func appendFixedCells(cells []cell, c *volleyv1.Child, state, recordError string, rows RowKind) []cell {
 	cells = append(cells, cell{slotIndex, intValue(int64(c.Index))}, cell{slotState, textValue(state)})
-	if rows != Tasks && c.StatusReason != "" {
-		cells = append(cells, cell{slotError, textValue(c.StatusReason)})
+	if rows != Tasks && recordError != "" {
+		cells = append(cells, cell{slotError, textValue(recordError)})
 	}
 	if rows == Records {
 		return cells
@@ -160,7 +160,7 @@ func failureReason(c *volleyv1.Child) string {
 // VisitFixedCells calls visit with each column that a row has whatever it reports, and its value as JSON, or "".
 func VisitFixedCells(c *volleyv1.Child, rows RowKind, visit func(name, value string)) {
 	var values [fixedSlots]string
-	for _, cell := range appendFixedCells(nil, c, render.TaskState(c), rows) {
+	for _, cell := range appendFixedCells(nil, c, render.TaskState(c), c.StatusReason, rows) {
 		values[cell.slot] = string(cell.value.appendJSON(nil))
 	}
 	before, after := fixedColumnsOf(&schema{rows: rows, gpu: lastGPU(c) != nil}, Options{Dirs: c.Workdir != ""})

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -68,7 +69,11 @@ func (s *schema) observe(c *volleyv1.Child) []cell {
 	if c.Stopped != nil {
 		state = render.TaskState(c)
 	}
-	s.cells = appendFixedCells(s.cells[:0], c, state, s.rows)
+	recordError := c.StatusReason
+	if s.format == Table {
+		recordError = why.RecordSummary(recordError)
+	}
+	s.cells = appendFixedCells(s.cells[:0], c, state, recordError, s.rows)
 	s.readParamTypes(c)
 	s.fields = s.addDocument(&s.params, c.Params, s.paramTypes, s.fields)
 	s.members = s.addDocument(&s.outputs, c.Output, nil, s.members)
