@@ -137,6 +137,7 @@ func TestPython(t *testing.T) {
 		"options":                    {files: "-- t.py --\np.add_argument('--config', default='c.yaml')\np.add_argument('--out', default='o.txt')\n-- c.yaml --\n-- o.txt --\n-- d/x --\n-- e/x --", command: "python t.py --data d --out-dir e", want: "c.yaml d/"},
 		"links":                      {files: "-- t.py -> src/t.py --\n-- src/t.py --\nimport a\n-- src/a.py --", command: "python t.py", want: "src/a.py src/t.py"},
 		"tests":                      {files: "-- conftest.py --\nimport a\n-- a.py --\n-- tests/test_x.py --\nimport b\n-- tests/b.py --\n-- c.py --", command: "python -m pytest tests", want: "a.py conftest.py tests/b.py tests/test_x.py"},
+		"programs in circles":        {files: "-- t.py --\nimport os, subprocess\nsubprocess.run(['python', '-c', 'import t, a'])\nos.system('python -m t')\n-- a.py --", command: "python t.py", want: "a.py t.py"},
 		"names in circles":           {files: "-- t.py --\na = b + 'x'\nb = a + 'y'\na = a + a + b\nb = b + a + b\nopen(a)\nimport c\n-- c.py --\nimport t", command: "python t.py", want: "c.py t.py"},
 		"plugins":                    {files: "-- t.py --\nimport plug\n-- plug/__init__.py --\nimport pkgutil\nfor m in pkgutil.iter_modules(__path__): pass\n-- plug/a.py --\n-- plug/b/__init__.py --", command: "python t.py", want: "plug/__init__.py plug/a.py plug/b/__init__.py"},
 	} {

@@ -393,7 +393,7 @@ func (c *pyCallScanner) scanSubprocess(args []pyRange) {
 	why := "run by " + c.displayName(c.file.path)
 	if !c.file.at(args[0].from).is("[") {
 		for _, s := range c.evalArg(args[0]) {
-			scanShell(c.Finder, s, cwd, "", why, nil)
+			c.scanSubprocessOnce(cwd, []string{"sh", "-c", s}, func() { scanShell(c.Finder, s, cwd, "", why, nil) })
 		}
 		return
 	}
@@ -409,7 +409,20 @@ func (c *pyCallScanner) scanSubprocess(args []pyRange) {
 			words = append(words, "")
 		}
 	}
-	c.scanCommand(words, cwd, nil, why)
+	c.scanSubprocessOnce(cwd, words, func() { c.scanCommand(words, cwd, nil, why) })
+}
+
+// scanSubprocessOnce calls scan unless the module was seen to start that command. A package that starts itself with
+// `python -m` or `-c` in two places would otherwise take 2^maxNested scans.
+func (c *pyCallScanner) scanSubprocessOnce(cwd string, words []string, scan func()) {
+	if !isDir(cwd) {
+		cwd = "" // a relative one grows at each level
+	}
+	key := strings.Join(append([]string{"subprocess", cwd, c.file.path}, words...), "\x00")
+	if !c.scanned[key] {
+		c.scanned[key] = true
+		scan()
+	}
 }
 
 // scanHydra scans a call of hydra.main or initialize for the configuration
