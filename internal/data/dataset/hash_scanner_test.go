@@ -120,6 +120,7 @@ func TestSamples(t *testing.T) {
 		"text":            {strings.Repeat("text\n", 200), "not a tar file"},
 		"xz":              {"\xfd7zXZ\x00", "compressed with xz"},
 		"twice":           {tarOf(t, tar.FormatGNU, "a.jpg=", "a.JPG="), "two members"},
+		"dots in keys":    {tarOf(t, tar.FormatGNU, "cat.1.jpg=", "cat.2.jpg="), "is read as an ending"},
 		"unsorted":        {tarOf(t, tar.FormatGNU, "a.jpg=", "b.jpg=", "a.cls="), "are apart"},
 	} {
 		if got := recordsFile(t, files{"s.tar": c.content}, &volleyv1.Map{Over: "s.tar", Format: formatSamples}); !strings.Contains(got, c.want) {

@@ -30,6 +30,8 @@ const (
 	maxSample = 1 << 30
 	// maxKeysCompared bounds the memory of the search for samples whose members are apart.
 	maxKeysCompared = 1 << 18
+
+	dottedKeyHint = "an ending begins at the first dot of a name: use keys without dots"
 )
 
 // textEndings are those of the members that JSON has as text, and not in base64.
@@ -222,7 +224,7 @@ func (s *sampleReader) readMember(ending string) error {
 }
 
 func (s *sampleReader) tooManyEndings() error {
-	return &Error{Name: s.src.Name, Msg: fmt.Sprintf("the members have more than %d endings", MaxColumns), Hint: "an ending begins at the first dot of a name: use keys without dots"}
+	return &Error{Name: s.src.Name, Msg: fmt.Sprintf("the members have more than %d endings", MaxColumns), Hint: dottedKeyHint}
 }
 
 func (s *sampleReader) next() ([]byte, error) {
@@ -257,10 +259,11 @@ func (s *sampleReader) next() ([]byte, error) {
 // hashRecords implements [Reader.HashRecords]. The order of a sample's members does not count.
 func (s *sampleReader) hashRecords(yield func(HashedRecord) error) ([]HashedColumn, error) {
 	columns := []HashedColumn{{Name: KeyColumn}, {Name: URLColumn}}
-	endings, keys := map[string]bool{}, map[uint64]bool{}
+	endings, keys := map[string]int{}, map[uint64]bool{}
 	for {
 		mark := s.mark()
 		if err := s.readSample(); errors.Is(err, io.EOF) {
+			s.warnOfDottedKeys(columns, endings)
 			return columns, nil
 		} else if err != nil {
 			return nil, err
@@ -272,8 +275,9 @@ func (s *sampleReader) hashRecords(yield func(HashedRecord) error) ([]HashedColu
 			keys[key] = true
 		}
 		for _, m := range s.members {
-			if !endings[m.ending] {
-				endings[m.ending], columns = true, append(columns, HashedColumn{Name: m.ending})
+			endings[m.ending]++
+			if endings[m.ending] == 1 {
+				columns = append(columns, HashedColumn{Name: m.ending})
 			}
 			if m.isRead {
 				sum += mixHashes(xxhash.Sum64String(m.ending), xxhash.Sum64(s.content.Bytes()[m.from:m.to]))
@@ -284,6 +288,16 @@ func (s *sampleReader) hashRecords(yield func(HashedRecord) error) ([]HashedColu
 		}
 		if err := yield(HashedRecord{Hash: mixHashes(key, sum), Size: int64(len(s.key) + s.content.Len()), Mark: mark}); err != nil {
 			return nil, err
+		}
+	}
+}
+
+// warnOfDottedKeys warns of names such as cat.1.jpg and cat.2.jpg, which make one sample. samples counts those with each ending.
+func (s *sampleReader) warnOfDottedKeys(columns []HashedColumn, samples map[string]int) {
+	const few = 2 // an ending that is meant, such as view1.jpg, is in more
+	for _, c := range columns {
+		if dot := strings.LastIndexByte(c.Name, '.'); dot > 0 && samples[c.Name] <= few && strings.ContainsAny(c.Name[:dot], "0123456789 ") {
+			s.warnOnce(clip(c.Name)+" is read as an ending, and so is a column of its own", dottedKeyHint)
 		}
 	}
 }
