@@ -97,6 +97,9 @@ func (s *tableScanner) scanAll() error {
 	}
 	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
 	s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
+	for _, column := range s.schema.Types.Fields {
+		s.addWarnings(column.spelling.listWarnings(s.m.GetOver(), column.Name))
+	}
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err
@@ -192,12 +195,12 @@ func (s *tableScanner) selectColumns() error {
 }
 
 // addTypes widens the types of the schema so that they hold some fields.
-func (s *tableScanner) addTypes(fields []table.Field, format table.Format) {
+func (s *tableScanner) addTypes(fields []table.Field, dialect *table.Dialect) {
 	for i, f := range fields {
 		switch types := &s.schema.Types; {
 		case !s.selected.has(f.Name), len(types.Fields) > table.MaxColumns:
-		case isDelimited(format):
-			types.field(i, f.Name).addCell(f.Value)
+		case isDelimited(dialect.Format):
+			types.field(i, f.Name).addCell(f.Value, dialect.Delimiter())
 		default:
 			types.field(i, f.Name).addField(f)
 		}
@@ -356,7 +359,7 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 
 // addTable adds a file with records to the index.
 func (s *tableScanner) addTable(f listedFile, t tableFile, dialect table.Dialect) error {
-	s.addTypes(s.partitionFields(f, dialect.Format), dialect.Format)
+	s.addTypes(s.partitionFields(f, dialect.Format), &dialect)
 	switch format := dialect.Format; {
 	case s.first == "":
 		s.first, s.format = s.at.label(f), format
@@ -433,7 +436,7 @@ func (s *tableScanner) scanRecords(r *table.Reader) error {
 		}
 		if s.m.GetTyped() {
 			fields, _ = dialect.Fields(fields[:0], record) // the queue names a bad record
-			s.addTypes(fields, dialect.Format)
+			s.addTypes(fields, &dialect)
 		}
 		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {
 			return s.ctx.Err()

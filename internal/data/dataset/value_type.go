@@ -29,6 +29,12 @@ const (
 	maxExactInt = 1 << 53
 )
 
+var (
+	// missingCells are what R, databases and spreadsheets write for no value. Python's _json_columns has them too.
+	missingCells = []string{"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", `\N`}
+	boolCells    = []string{"true", "True", "TRUE", "false", "False", "FALSE"}
+)
+
 // valueType is the narrowest type that holds all values which were added to it.
 type valueType struct {
 	Name    string       `json:"name,omitempty"` // of a field
@@ -38,6 +44,7 @@ type valueType struct {
 
 	byName      map[string]*valueType
 	hasLargeInt bool
+	spelling    numberSpelling
 }
 
 // field returns the type of a field, which is likely to be at that position.
@@ -63,7 +70,7 @@ func (t *valueType) widen(kind string) {
 	case isNumber(t.Kind) && isNumber(kind) && !t.hasLargeInt:
 		t.Kind = kindFloat
 	default:
-		*t = valueType{Name: t.Name, Kind: kindText}
+		*t = valueType{Name: t.Name, Kind: kindText, spelling: t.spelling}
 	}
 }
 
@@ -82,10 +89,15 @@ func (t *valueType) addNumber(text string) {
 	t.widen(kindInt)
 }
 
-// addCell adds a cell of CSV. An empty one fits any type. 007 and +4930123 are codes, not numbers.
-func (t *valueType) addCell(cell []byte) {
+// addCell adds a cell of CSV. A missing one fits any type. 007 and +4930123 are codes, not numbers.
+func (t *valueType) addCell(cell []byte, delimiter byte) {
 	cell = bytes.Trim(cell, " ")
-	if t.Kind == kindText || len(cell) == 0 {
+	if t.Kind == kindText && t.spelling.isClear || slices.Contains(missingCells, string(cell)) {
+		return
+	}
+	t.spelling.addCell(cell, delimiter)
+	if slices.Contains(boolCells, string(cell)) {
+		t.widen(kindBool)
 		return
 	}
 	digits := bytes.TrimPrefix(cell, []byte("-"))

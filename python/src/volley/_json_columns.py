@@ -14,6 +14,9 @@ ValueType = dict[str, Any]
 
 _SCALARS = {None: pa.null(), "bool": pa.bool_(), "int": pa.int64(), "float": pa.float64()}
 _MISFITS = (pa.ArrowException, UnicodeError, OverflowError)
+# As missingCells of the Go package dataset.
+_MISSING_CELLS = {"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"}
+_CELL_PARSERS: dict[str | None, Any] = {"int": int, "float": float, "bool": lambda cell: cell.strip().lower() == "true"}
 
 
 def to_arrow_type(described: ValueType) -> pa.DataType:
@@ -33,11 +36,11 @@ def to_column(values: list[Any], described: ValueType | None) -> pa.Array:
 
 
 def cells_to_column(cells: list[Any], described: ValueType) -> pa.Array:
-    """In a column of numbers, an empty cell of CSV is null."""
-    if described.get("kind") not in ("int", "float"):
+    """In a column of numbers or booleans, a cell of CSV that is empty or like NA is null."""
+    parse = _CELL_PARSERS.get(described.get("kind"))
+    if not parse:
         return pa.array(cells, pa.string())
-    parse = int if described["kind"] == "int" else float
-    return pa.array([parse(cell) if cell and not cell.isspace() else None for cell in cells], to_arrow_type(described))
+    return pa.array([parse(cell) if cell and cell.strip() not in _MISSING_CELLS else None for cell in cells], to_arrow_type(described))
 
 
 def _convert_value(value: Any, described: ValueType) -> Any:
