@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """From the columns of a source to a batch, and from a result to rows."""
 
+import dataclasses
 import datetime
 import decimal
+import enum
 
 import numpy as np
 import pandas as pd
@@ -11,12 +13,14 @@ import pyarrow.parquet as pq
 import pytest
 
 from volley._batch_rows import Records, is_same_value, to_batch, to_rows
+from volley._columns import to_arrow, widen_table
 from volley._exit import UnusableResult
 from volley._part_file import PartFile
 
 pytestmark = pytest.mark.quick
 
 THREE = Records(range(3), pa.table({"id": [10, 11, 12], "text": ["b", "c", "a"]}))
+NOON = datetime.datetime(2024, 2, 29, 12)
 TYPED = pa.table(
     {
         "large": pa.array([2**64 - 1, None], pa.uint64()),
@@ -127,6 +131,7 @@ def test_sorted_frame_is_aligned_by_its_index():
         ([{"out": 1}], "1 rows for a batch of 3"),
         ({"out": [object()] * 3}, "'out' of the result cannot be stored"),
         ({"out": [1, "a", 2]}, "'out' of the result cannot be stored"),
+        ({"out": [NOON, 0, 0]}, "both times and numbers"),
         (THREE.table.to_pandas()[1:], "2 rows for a batch of 3"),
         (THREE.table.to_pandas().iloc[[0, 0, 1]], "index of the batch"),
         (THREE.table.to_pandas().sort_values("text", ignore_index=True), "another order"),
@@ -155,3 +160,41 @@ def test_several_rows_or_none():
     assert rows.table["box"].type == pa.list_(pa.float32(), 4)
     with pytest.raises(UnusableResult, match="one length"):
         to_rows(THREE, {"a": [[1], [], []], "b": [[], [1], []]}, [], explode=True)
+
+
+@pytest.mark.parametrize(
+    ("values", "stored"),
+    [
+        ([np.float16(0.5), 0], [0.5, 0.0]),
+        ([NOON.date(), NOON], [NOON.replace(hour=0), NOON]),
+        ([pd.Timestamp(1), pd.NaT], [pd.Timestamp(1), None]),
+        ([np.datetime64(NOON, "D"), None], [NOON.date(), None]),
+        (np.array([NOON], "datetime64[h]"), [NOON]),
+        ([np.nan, True], [None, True]),
+        ([np.ones((1, 1)), np.nan], [[[1.0]], None]),
+        ([np.ma.masked_equal([1, -999], -999)], [[1, None]]),
+        ([dataclasses.make_dataclass("Answer", ["mood"])(enum.Enum("Mood", {"GLAD": "glad"}).GLAD)], [{"mood": "glad"}]),
+        (pd.DataFrame({"a": [1], "b": [2]}), [[1, 2]]),
+    ],
+)
+def test_no_value_is_cut_to_fit_its_column(values, stored):
+    assert is_same_value(to_arrow(values).to_pylist(), stored)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "stored"),
+    [
+        (["a"], pd.Series([np.nan]), [None]),
+        ([1], [np.nan], [np.nan]),
+        ([np.array([])], [np.array([7])], [[7]]),
+        ([np.array(["a"])], [np.array([])], [[]]),
+        ([decimal.Decimal("1.5")], [0], [decimal.Decimal(0)]),
+    ],
+)
+def test_batch_without_findings_fits_the_others(first, second, stored):
+    known, table = (pa.table({"out": to_arrow(values)}) for values in (first, second))
+    assert is_same_value(widen_table(table, known.schema)["out"].to_pylist(), stored)
+
+
+def test_squeezed_score_of_a_single_record():
+    assert to_rows(THREE.take([0]), {"out": np.ones((1, 1), "f4").squeeze()}, []).table == pa.table({"out": np.ones(1, "f4")})

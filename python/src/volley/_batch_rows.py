@@ -87,12 +87,15 @@ def _to_columns(result: Any, count: int) -> Mapping[Any, Any]:
 
 def _check_length(what: str, length: int, count: int) -> None:
     if length != count:
-        raise UnusableResult(f"{what} has {length} rows for a batch of {count} records: {_ADVICE_ON_ORDER}, or lists with explode=")
+        advice = f"{_ADVICE_ON_ORDER}, or lists with explode=" + ("; squeeze() drops the axis of such a batch" if count == 1 else "")
+        raise UnusableResult(f"{what} has {length} rows for a batch of {count} records: {advice}")
 
 
 def _to_checked_column(name: str, values: Any, count: int) -> pa.Array:
     if isinstance(values, Iterator):  # the user's code, whose exceptions are those of a record
         values = list(values)
+    if count == 1 and (isinstance(values, int | float) or getattr(values, "ndim", None) == 0):  # after squeeze()
+        values = [values]
     try:
         column = to_arrow(values)
     except (TypeError, OverflowError, pa.ArrowInvalid, pa.ArrowNotImplementedError) as error:

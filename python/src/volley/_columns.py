@@ -7,6 +7,9 @@ understands those, and a list of fixed size can become a variable one when a lat
 
 from __future__ import annotations
 
+import dataclasses
+import datetime
+import enum
 import math
 import os
 from collections.abc import Mapping
@@ -16,6 +19,7 @@ import numpy as np
 import pyarrow as pa
 
 _PLAIN_KINDS = {type(None), bool, int, float, str, bytes}
+_NUMBER_KINDS = (int, float, np.number)
 
 
 def is_list(kind: pa.DataType) -> bool:
@@ -109,10 +113,12 @@ def _is_unknown_float(dtype: object) -> bool:
 
 def to_arrow(values: Any) -> pa.Array:
     """Return a copy of a column, so that a model may use its buffer again."""
-    if hasattr(values, "isna") and values.dtype != object:  # pandas; NaN in a column of floats is a value
+    if hasattr(values, "columns") and hasattr(values, "to_numpy"):  # a frame as one column is a matrix
+        values = values.to_numpy()
+    elif hasattr(values, "isna") and values.dtype != object:  # pandas; NaN in a column of floats is a value
         values = values.to_numpy() if isinstance(values.dtype, np.dtype) else pa.array(values)
     elif hasattr(values, "isna"):
-        values = [None if is_missing else value for value, is_missing in zip(values, values.isna(), strict=True)]
+        values = [None if is_missing else value for value, is_missing in zip(values.tolist(), values.isna().tolist(), strict=True)]
     elif hasattr(values, "to_arrow"):  # Polars
         values = values.to_arrow()
     if isinstance(values, pa.Array | pa.ChunkedArray):
@@ -128,7 +134,11 @@ def to_arrow(values: Any) -> pa.Array:
 
 
 def _array_to_arrow(array: Any) -> pa.Array:
-    if array.dtype.kind in "OSUT":  # pyarrow would cut a text at a zero byte
+    if array.dtype.kind in "mM" and array.dtype != "datetime64[D]":  # Arrow has no unit above seconds
+        array = array.astype(np.promote_types(array.dtype, f"{array.dtype.kind}8[s]"))
+    if array.dtype.kind == "f" and not array.shape[-1]:  # np.array([]) has floats, whatever other batches have
+        column = pa.nulls(0)
+    elif array.dtype.kind in "OSUT":  # pyarrow would cut a text at a zero byte
         column = _cells_to_arrow(array.ravel().tolist())
     else:
         column = pa.array(array.astype(array.dtype.newbyteorder("="), order="C").ravel())
@@ -146,9 +156,14 @@ def _to_lists(values: pa.Array, lengths: Any, nulls: pa.Array | None = None) -> 
 
 
 def _cells_to_arrow(cells: list[Any]) -> pa.Array:
-    if set(map(type, cells)) <= _PLAIN_KINDS:
+    kinds = set(map(type, cells))
+    if not kinds <= _PLAIN_KINDS | {list, dict}:
+        cells = list(map(_to_known_value, cells))
+        kinds = set(map(type, cells))
+    if float in kinds and any(kind is bool or not issubclass(kind, _NUMBER_KINDS) for kind in kinds - {type(None)}):
+        cells = [None if type(cell) is float and math.isnan(cell) else cell for cell in cells]  # as pandas marks what is missing
+    if kinds <= _PLAIN_KINDS:
         return _scalars_to_arrow(cells)
-    cells = list(map(_to_known_value, cells))
     present = [cell for cell in cells if cell is not None]
     nulls = pa.array([cell is None for cell in cells]) if len(present) < len(cells) else None
     if all(isinstance(cell, Mapping) for cell in present):
@@ -156,7 +171,7 @@ def _cells_to_arrow(cells: list[Any]) -> pa.Array:
         members = [_cells_to_arrow([cell.get(name) if cell else None for cell in cells]) for name in names]
         return pa.StructArray.from_arrays(members, list(map(str, names)), mask=nulls) if names else pa.nulls(len(cells))
     if not all(isinstance(cell, list | tuple | np.ndarray) for cell in present):
-        return _scalars_to_arrow(cells)
+        return _objects_to_arrow(cells)
     filled = [cell for cell in present if len(cell)] or present
     if not all(isinstance(cell, np.ndarray) for cell in filled):
         values = _cells_to_arrow([value for cell in filled for value in cell])
@@ -172,8 +187,38 @@ def _cells_to_arrow(cells: list[Any]) -> pa.Array:
 def _to_known_value(value: Any) -> Any:
     if isinstance(value, os.PathLike):
         return os.fspath(value)
+    if isinstance(value, enum.Enum):
+        return value.value
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if hasattr(value, "model_dump"):  # pydantic
+        return value.model_dump()
+    if isinstance(value, np.datetime64 | np.timedelta64) and not np.datetime_data(value.dtype)[0].endswith("s"):
+        return value.item()
     value = from_tensor(value)
-    return value[()] if isinstance(value, np.ndarray) and not value.ndim else value
+    if not isinstance(value, np.ndarray):
+        return value
+    if hasattr(value, "mask"):  # np.stack would show what is masked
+        return value.tolist()
+    return value if value.ndim else value[()]
+
+
+def _objects_to_arrow(values: list[Any]) -> pa.Array:
+    """pyarrow cuts values to fit the type that it has guessed, as 0.5 to 0 and a time to its day."""
+    kinds = set(map(type, values)) - {type(None)}
+    if len(kinds) > 1 and kinds & {np.float16, np.float32} and any(issubclass(kind, int | np.integer) for kind in kinds):
+        values = [value.item() if isinstance(value, np.number) else value for value in values]
+    if datetime.date in kinds and any(isinstance(value, datetime.datetime) and value == value for value in values):
+        values = [datetime.datetime.combine(value, datetime.time()) if type(value) is datetime.date else value for value in values]
+    column = _scalars_to_arrow(values)
+    if not pa.types.is_temporal(column.type):
+        return column
+    if kinds & {int, float}:
+        raise TypeError("it has both times and numbers")
+    if any(getattr(value, "nanosecond", 0) > 0 or getattr(value, "nanoseconds", 0) > 0 for value in values):
+        exact = pa.duration("ns") if pa.types.is_duration(column.type) else pa.timestamp("ns", column.type.tz)
+        return pa.array(values, exact, from_pandas=True)
+    return column
 
 
 def _scalars_to_arrow(values: list[Any]) -> pa.Array:
@@ -181,7 +226,7 @@ def _scalars_to_arrow(values: list[Any]) -> pa.Array:
         return pa.array(values)
     except OverflowError:  # such as hashes of 64 bits
         return pa.array(values, pa.uint64())
-    except (TypeError, ValueError):  # pandas marks missing values with NA or NaT, and missing texts with NaN
+    except (TypeError, ValueError):  # pandas marks missing values with NA or NaT
         return pa.array(values, from_pandas=True)
 
 
@@ -192,7 +237,30 @@ def _to_nullable_type(kind: pa.DataType) -> pa.DataType:
     return pa.list_(kind.value_type) if pa.types.is_fixed_size_list(kind) else kind
 
 
-def widen_fields(old: pa.Schema | pa.StructType, new: pa.Schema | pa.StructType) -> list[pa.Field]:
+def widen_table(table: pa.Table, known: pa.Schema) -> pa.Table:
+    """Return the table with columns and types that hold the known ones too, or raise a TypeError that names a column."""
+    if table.schema == known:
+        return table
+    columns = dict(zip(table.column_names, table.columns, strict=True))
+    for field in known:
+        if field.name in columns and _is_missing(columns[field.name], field.type):
+            del columns[field.name]
+    wider = {}
+    for field in _widen_fields(known, pa.table(columns).schema):
+        try:
+            wider[field.name] = columns[field.name].cast(field.type) if field.name in columns else pa.nulls(table.num_rows, field.type)
+        except pa.ArrowException as error:
+            raise TypeError(f"the column {field.name!r} does not fit into {field.type}, which other batches need: {error}") from None
+    return pa.table(wider)
+
+
+def _is_missing(column: pa.ChunkedArray, known: pa.DataType) -> bool:
+    """Report whether a column that had no numbers so far has only NaN, which is what pandas makes of no values."""
+    takes_floats = pa.types.is_null(known) or pa.types.is_integer(known) or pa.types.is_floating(known)
+    return not takes_floats and pa.types.is_floating(column.type) and bool(np.isnan(column.to_numpy()).all())
+
+
+def _widen_fields(old: pa.Schema | pa.StructType, new: pa.Schema | pa.StructType) -> list[pa.Field]:
     """Return fields that hold the values of both, or raise a TypeError that names the one which cannot."""
     old_types, new_types = ({field.name: field.type for field in fields} for fields in (old, new))
     fields = []
@@ -201,7 +269,8 @@ def widen_fields(old: pa.Schema | pa.StructType, new: pa.Schema | pa.StructType)
         try:
             fields.append(pa.field(name, _widen_type(one, other)))
         except (TypeError, pa.ArrowException):
-            raise TypeError(f"the column {name!r} is {one} in one batch and {other} in another") from None
+            advice = "; for a missing value write None, not NaN" if pa.float64() in (one, other) else ""
+            raise TypeError(f"the column {name!r} is {one} in one batch and {other} in another{advice}") from None
     return fields
 
 
@@ -213,6 +282,8 @@ def _widen_type(one: pa.DataType, other: pa.DataType) -> pa.DataType:
             return _to_nullable_type(that)
         if pa.types.is_dictionary(this):
             return _widen_type(this.value_type, that)
+        if pa.types.is_decimal(this) and pa.types.is_integer(that):
+            return _widen_type(this, pa.decimal128(20))
         if this == pa.uint64() and pa.types.is_integer(that):
             return this
         if pa.types.is_timestamp(this) and pa.types.is_timestamp(that) and that.tz and not this.tz:  # NumPy's times are in UTC
@@ -221,5 +292,5 @@ def _widen_type(one: pa.DataType, other: pa.DataType) -> pa.DataType:
         size = getattr(one, "list_size", -1)
         return pa.list_(_widen_type(one.value_type, other.value_type), size if size == getattr(other, "list_size", -1) else -1)
     if pa.types.is_struct(one) and pa.types.is_struct(other):
-        return pa.struct(widen_fields(one, other))
+        return pa.struct(_widen_fields(one, other))
     return pa.unify_schemas([pa.schema({"": one}), pa.schema({"": other})], promote_options="permissive").types[0]

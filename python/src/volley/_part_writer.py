@@ -15,7 +15,7 @@ from typing import Any
 import pyarrow as pa
 
 from ._batch_rows import Rows
-from ._columns import widen_fields
+from ._columns import widen_table
 from ._exit import UnusableResult, exit_process
 from ._part_file import PartFile, append_runs, measure_memory
 from ._task import Channel, to_json
@@ -72,20 +72,12 @@ class PartWriter:
                     self._enqueue(None)
 
     def _widen_table(self, table: pa.Table) -> pa.Table:
-        if self._schema is None or table.schema == self._schema:
-            self._schema = table.schema
-            return table
         try:
-            self._schema = pa.schema(widen_fields(self._schema, table.schema))
+            table = table if self._schema is None else widen_table(table, self._schema)
         except TypeError as error:
             raise UnusableResult(str(error)) from None
-        columns = {}
-        for name, kind in zip(self._schema.names, self._schema.types, strict=True):
-            try:
-                columns[name] = table[name].cast(kind) if name in table.column_names else pa.nulls(table.num_rows, kind)
-            except pa.ArrowException as error:
-                raise UnusableResult(f"the column {name!r} does not fit into {kind}, which other batches need: {error}") from None
-        return pa.table(columns)
+        self._schema = table.schema
+        return table
 
     def _write_or_exit(self) -> None:
         try:

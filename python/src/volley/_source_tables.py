@@ -11,11 +11,11 @@ import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ._batch_reader import is_encoded_media
+from ._columns import copy_column, to_arrow, widen_table
 
 # A task decodes a row group from its start, so they are small.
 _GROUP_BYTES, _GROUP_ROWS = 8 << 20, 16384
@@ -28,7 +28,7 @@ Columns = list[str] | None
 def write_source(source: Any, columns: Columns, folder: str) -> None:
     """Write one file, and another whenever the chunks of a stream change their types."""
     os.makedirs(folder)
-    chunks = (chunk.replace_schema_metadata() for chunk in _read_chunks(source, columns) if chunk.num_rows)
+    chunks = (_to_storable_table(chunk) for chunk in _read_chunks(source, columns) if chunk.num_rows)
     for number, (schema, alike) in enumerate(itertools.groupby(chunks, lambda chunk: chunk.schema)):
         path = os.path.join(folder, f"{number:06}.parquet")
         with pq.ParquetWriter(path, schema, use_dictionary=False, write_statistics=False) as writer:
@@ -36,6 +36,12 @@ def write_source(source: Any, columns: Columns, folder: str) -> None:
                 writer.write_table(group, max(1, min(_GROUP_ROWS, _GROUP_BYTES * group.num_rows // (group.nbytes + 1))))
     if not os.listdir(folder):
         raise ValueError("the source has no records")
+
+
+def _to_storable_table(chunk: pa.Table) -> pa.Table:
+    """The copy of a column has a type whose nulls can be read from Parquet."""
+    columns = [copy_column(column) if column.null_count and column.type.num_fields else column for column in chunk.columns]
+    return pa.table(columns, chunk.column_names)
 
 
 def _gather_groups(chunks: Iterable[pa.Table]) -> Iterator[pa.Table]:
@@ -124,30 +130,24 @@ def _read_dicts(items: Iterator[Any], columns: Columns, types: dict[str, pa.Data
         arrays = {}
         for name in columns or names:
             with _naming_column(name):
-                arrays[str(name)] = _to_array([record.get(name) for record in records], types.get(name, pa.null()))
+                arrays[str(name)] = _to_array(str(name), [record.get(name) for record in records], types.get(name))
             types[name] = arrays[str(name)].type
         yield pa.table(arrays)
     if names:
         _choose_columns(names, columns)
 
 
-def _to_array(values: Any, known: pa.DataType, *, from_pandas: bool = False) -> pa.Array:
+def _to_array(name: str, values: Any, known: pa.DataType | None) -> pa.ChunkedArray:
     """Return an array whose type holds the known one too."""
-    if isinstance(values[0], np.ndarray) and values[0].ndim > 1:
-        array = pa.FixedShapeTensorArray.from_numpy_ndarray(np.ascontiguousarray(np.stack(values)))
-    else:
-        array = pa.array(values, from_pandas=from_pandas)
-    if array.type == known:
-        return array
-    wider = pa.unify_schemas([pa.schema([("value", type_)]) for type_ in (known, array.type)], promote_options="permissive").types[0]
-    return array if array.type == wider else pa.array(values, wider, from_pandas=from_pandas)
+    table = pa.table({name: to_arrow(values)})
+    return (table if known is None else widen_table(table, pa.schema({name: known})))[name]
 
 
 @contextlib.contextmanager
 def _naming_column(name: object) -> Iterator[None]:
     try:
         yield
-    except (pa.ArrowException, OverflowError, ValueError) as error:
+    except (pa.ArrowException, OverflowError, TypeError, ValueError) as error:
         raise TypeError(
             f"the column {name!r} of the source has no type of Arrow: {error}. Convert it, or leave it out with columns="
         ) from None
@@ -162,14 +162,14 @@ def _read_pandas(frame: Any, columns: Columns) -> Iterator[pa.Table]:
         if name is not None or frame.index.dtype.kind not in "iu":
             unnamed = "index" if frame.index.nlevels == 1 else f"level_{level}"
             series.setdefault(unnamed if name is None else str(name), frame.index.get_level_values(level).to_series())
-    types = dict.fromkeys(_choose_columns(series, columns), pa.null())
+    types = dict.fromkeys(_choose_columns(series, columns))
 
     def convert_chunk(name: str, start: int) -> pa.Array:
         chunk = series[name].iloc[start : start + _MANY_ROWS]
         with _naming_column(name):
             if chunk.dtype != object:
                 return pa.array(chunk, from_pandas=chunk.dtype.kind != "f")  # NaN stays NaN
-            return _to_array(chunk.to_numpy(), types[name], from_pandas=True)
+            return _to_array(name, chunk, types[name])
 
     starts = range(0, len(frame), _MANY_ROWS)
     for name, start in itertools.product([name for name in types if series[name].dtype == object], starts):
