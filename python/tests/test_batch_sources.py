@@ -2,6 +2,7 @@
 """What the batches of each kind of source hold."""
 
 import contextlib
+import datetime
 import decimal
 import io
 import json
@@ -95,6 +96,30 @@ def test_all_cells_decide_the_types_of_csv():
     table, _ = read_source("*.CSV")
     assert table.schema.types == [pa.int64(), pa.float64(), pa.string(), pa.string(), pa.string()]
     assert table.to_pylist()[2] == {"int": None, "float": 5, "code": "007", "long": "9" * 20, "none": ""}
+
+
+def test_missing_values_and_booleans_of_csv():
+    Path("a.csv").write_text("n,flag,country\n1,FALSE,NA\nNA,True,true\n\\N,NULL,NO\n")
+    assert read_source("a.csv")[0].to_pydict() == {"n": [1, None, None], "flag": [False, True, None], "country": ["NA", "true", "NO"]}
+
+
+def test_second_run_reads_scattered_rows():
+    never = datetime.datetime(9999, 12, 31)
+    for changed in range(200), [n for n in range(200) if n % 5 in (0, 1, 3)]:
+        texts = pa.array([f"{n} of {len(changed) if n in changed else 200}" for n in range(200)], pa.string_view())
+        table = pa.table({"text": texts, "n": range(200), "until": [never] * 200})
+        for file in 0, 1:
+            pq.write_table(table.slice(file * 100, 100), f"{file}.parquet", row_group_size=30, use_deprecated_int96_timestamps=True)
+        assert read_source("*.parquet", batch=50)[0].to_pylist() == [row for row in table.to_pylist() if row["n"] in changed]
+
+
+@pytest.mark.quick
+def test_objects_in_a_source_are_converted_like_results():
+    records = [{"path": Path("a"), "image": np.ones((1, 2)), "note": "x"}, {"path": None, "image": np.ones((2, 1)), "note": np.nan}]
+    for source in records, pd.DataFrame(records):
+        assert write_in_memory(source).to_pydict() == {"path": ["a", None], "image": [[[1, 1]], [[1], [1]]], "note": ["x", None]}
+    vectors = pa.table({"vector": pa.array([[1, 2], None], pa.list_(pa.int8(), 2))})
+    assert write_in_memory(vectors).to_pydict() == vectors.to_pydict()
 
 
 def test_all_records_decide_the_types_of_json():

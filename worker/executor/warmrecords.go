@@ -69,16 +69,8 @@ func (w *warmRecords) appendFile(dst []byte, record uint64) ([]byte, error) {
 	return appendFileRecord(dst, file), nil
 }
 
-func (w *warmRecords) AppendPieces(dst []byte, offsets sharding.Run) (_ []byte, err error) {
-	for i, run := range w.Records([]sharding.Run{offsets}) {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		if dst, err = w.reader.AppendPieces(dst, run); err != nil {
-			return dst, err
-		}
-	}
-	return dst, nil
+func (w *warmRecords) AppendPieces(dst []byte, offsets sharding.Run) ([]byte, error) {
+	return w.reader.AppendPieces(dst, w.Records([]sharding.Run{offsets})...)
 }
 
 func (w *warmRecords) Release(offsets sharding.Run) {

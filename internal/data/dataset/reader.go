@@ -49,34 +49,50 @@ func (r *Reader) SkipBulk() { r.cursor.view.NoBulk = true }
 // HasPieces reports whether a program can read the records itself, through a ReadServer.
 func (r *Reader) HasPieces() bool { return r.set.hasPieces }
 
-// AppendPieces appends a JSON object for each file that has some of the records, with commas between them:
+// AppendPieces appends a JSON object for each run of records and each file that has some of it, with commas between them:
 //
 //	{"file": 3, "name": "a.parquet", "size": 9000, "record": 1017, "row": 17, "count": 256, "partitions": {"year": 2024}}
 //
 // record counts in the data set, and row in the file. It reads no data, but fails if a local file has changed.
-func (r *Reader) AppendPieces(dst []byte, records sharding.Run) ([]byte, error) {
-	s := r.set
-	for record := records.First; record < records.End(); {
-		if err := r.checkRange(record); err != nil {
-			return dst, err
-		}
-		file := s.index.fileOf(record)
-		f, t := s.index.files.at(file), s.index.tables[file]
-		if t.copy == 0 && s.at.bucketURL == "" {
-			if err := s.at.check(f); err != nil {
-				return dst, cmp.Or(sharding.NotOnThisNode(s.at.path(f)), err)
+func (r *Reader) AppendPieces(dst []byte, runs ...sharding.Run) (_ []byte, err error) {
+	start, lastFile := len(dst), -1
+	var ofFile []byte
+	for _, records := range runs {
+		for record := records.First; record < records.End(); {
+			if err := r.checkRange(record); err != nil {
+				return dst, err
 			}
+			file := r.set.index.fileOf(record)
+			if file != lastFile {
+				ofFile, err = r.appendFileOfPiece(ofFile[:0], file)
+				if err != nil {
+					return dst, err
+				}
+			}
+			if len(dst) > start {
+				dst = append(dst, ',')
+			}
+			t := r.set.index.tables[file]
+			count := min(records.End(), t.first+t.records) - record
+			dst = fmt.Appendf(append(dst, ofFile...), `,"record":%d,"row":%d,"count":%d}`, record, record-t.first, count)
+			record, lastFile = record+count, file
 		}
-		if record > records.First {
-			dst = append(dst, ',')
-		}
-		count := min(records.End(), t.first+t.records) - record
-		partitions := bytes.TrimPrefix(appendMembers(nil, s.index.partitions.fieldsOf(f.name, table.Parquet)), []byte(","))
-		dst = fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"record":%d,"row":%d,"count":%d,"partitions":{%s}}`,
-			file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, record, record-t.first, count, partitions)
-		record += count
 	}
 	return dst, nil
+}
+
+// appendFileOfPiece checks a file, and appends what all its pieces begin with.
+func (r *Reader) appendFileOfPiece(dst []byte, file int) ([]byte, error) {
+	s := r.set
+	f := s.index.files.at(file)
+	if s.index.tables[file].copy == 0 && s.at.bucketURL == "" {
+		if err := s.at.check(f); err != nil {
+			return dst, cmp.Or(sharding.NotOnThisNode(s.at.path(f)), err)
+		}
+	}
+	partitions := bytes.TrimPrefix(appendMembers(nil, s.index.partitions.fieldsOf(f.name, table.Parquet)), []byte(","))
+	return fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"partitions":{%s}`,
+		file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, partitions), nil
 }
 
 // SetAdded makes successive records readable that rows have added to the map, in place of those of the last call.

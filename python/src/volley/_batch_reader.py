@@ -17,7 +17,7 @@ from ._json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from ._parquet_cursor import ParquetCursor
 from ._source_file import DataClient, SourceError, SourceFile
 
-Piece = dict[str, Any]  # successive records of one file
+Piece = dict[str, Any]  # successive records of one file or, with "rows", those of its rows
 
 
 class BatchReader:
@@ -93,7 +93,7 @@ class BatchReader:
         read_piece = self._read_samples if self._source["records"] == "samples" else self._read_rows
         schema, parts, position = self._schema, [], 0
         errors: dict[int, str] = {}
-        for piece in pieces:
+        for piece in pieces if self._source["records"] == "samples" else _join_pieces(pieces):
             try:
                 parts += [self._conform_part(count, arrays, piece["partitions"]) for count, arrays in read_piece(piece)]
             except ConnectionError:
@@ -122,6 +122,8 @@ class BatchReader:
             self._close_cursor()
             source = SourceFile(self._client, file, piece["size"], self._client.read_tail(file, remote_files) if remote_files else b"")
             self._cursors[file] = ParquetCursor(source, self._source["columns"], reads_ahead=remote_files > 0)
+        if "rows" in piece:
+            return self._cursors[file].take_rows(piece["rows"])
         return self._cursors[file].read_rows(piece["row"], piece["count"])
 
     def _close_cursor(self) -> None:
@@ -134,6 +136,23 @@ class BatchReader:
             samples = _split_samples(self._client.read(record=piece["record"] + done, count=piece["count"] - done))
             yield len(samples), {field.name: pa.array([sample.get(field.name) for sample in samples], field.type) for field in fields}
             done += len(samples)
+
+
+def _join_pieces(pieces: list[Piece]) -> list[Piece]:
+    """A second run may have a piece for each record, and a piece costs as much as hundreds of rows."""
+    joined: list[Piece] = []
+    end = 0
+    for piece in pieces:
+        last, row = joined[-1] if joined else None, piece["row"]
+        if last and last["file"] == piece["file"] and end < row:
+            if "rows" not in last:
+                last["rows"] = list(range(last["row"], end))
+            last["rows"] += range(row, row + piece["count"])
+            last["count"] += piece["count"]
+        else:
+            joined.append(dict(piece))
+        end = row + piece["count"]
+    return joined
 
 
 def _split_samples(data: bytes) -> list[dict[str, Any]]:

@@ -23,7 +23,8 @@ class ParquetCursor:
 
     def __init__(self, source: SourceFile, columns: list[str], *, reads_ahead: bool = False) -> None:
         self._source = source
-        self._file = pq.ParquetFile(source, buffer_size=_BUFFER_BYTES, pre_buffer=False)
+        # In nanoseconds, Spark's timestamps would wrap around after the year 2262.
+        self._file = pq.ParquetFile(source, buffer_size=_BUFFER_BYTES, pre_buffer=False, coerce_int96_timestamp_unit="us")
         stored, footer, wanted = self._file.schema_arrow, self._file.metadata, set(columns)
         names = {name: name.strip() or f"_{place}" for place, name in enumerate(stored.names, 1)}  # as volley names them
         self._leaves = [leaf for leaf, path in enumerate(self._file.reader.column_paths) if names[path[0]] in wanted]
@@ -51,6 +52,16 @@ class ParquetCursor:
             yield length, dict(zip(self.schema.names, arrays, strict=True))
             row += length
 
+    def take_rows(self, rows: list[int]) -> Iterator[tuple[int, dict[str, pa.Array]]]:
+        """Like read_rows, for ascending rows with gaps."""
+        done = 0
+        while done < len(rows):
+            first = rows[done]
+            length, arrays = next(self.read_rows(first, min(rows[-1] + 1 - first, _MAX_CHUNK_ROWS)))
+            positions = pa.array([row - first for row in rows[done : bisect.bisect_left(rows, first + length)]], pa.int64())
+            yield len(positions), {name: _take_values(array, positions) for name, array in arrays.items()}
+            done += len(positions)
+
     def close(self) -> None:
         self._source.close()
 
@@ -66,6 +77,13 @@ class ParquetCursor:
             size = sum((array.indices if pa.types.is_dictionary(array.type) else array).get_total_buffer_size() for array in self._chunk)
             self._chunk_rows = max(1, min(_CHUNK_BYTES * chunk.num_rows // (size + 1), 8 * self._chunk_rows, _MAX_CHUNK_ROWS))
             reader.set_batch_size(self._chunk_rows)
+
+
+def _take_values(array: pa.Array, positions: pa.Array) -> pa.Array:
+    try:
+        return array.take(positions)
+    except pa.ArrowNotImplementedError:  # string_view
+        return pa.concat_arrays([array.slice(position, 1) for position in positions.to_pylist()])
 
 
 def _locate_chunk(column: Any) -> tuple[int, int]:
