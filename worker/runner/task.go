@@ -174,7 +174,10 @@ func (t *Task) awaitGroup() (killed bool) {
 		case !graceful:
 			return waited || outlasted
 		case !othersRun(t.pid):
-			return false
+			t.mu.Lock()
+			outlasted = t.outlastedGrace // the grace may have ended meanwhile
+			t.mu.Unlock()
+			return outlasted
 		}
 		waited = true
 		time.Sleep(pause)
