@@ -81,8 +81,6 @@ type Job struct {
 	KeptDone bool
 	// Pinned: it cannot be purged.
 	Pinned bool
-	// partsReleased: its table was complete, and it has not run again since.
-	partsReleased bool
 }
 
 // Best is the best task by the job's metric.
@@ -1270,11 +1268,11 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
-		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(), partsReleased: m.GetPartsReleased(),
+		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
 	}
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(),
-		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
+		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()}, partsReleased: m.GetPartsReleased(),
 		jobStats: jobStats{
 			taskUS: m.GetTaskUs(), stageTimes: m.GetStageTimes(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
 			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),
