@@ -244,6 +244,8 @@ var jobCalls = map[string]jobCall{
 	"ListResults":   {reads, true, func(id string) proto.Message { return &volleyv1.ListResultsRequest{JobId: id} }},
 	"ReadLogs":      {reads, false, func(id string) proto.Message { return &volleyv1.ReadLogsRequest{JobId: id + ":0"} }},
 	"ReadJobLogs":   {reads, false, func(id string) proto.Message { return &volleyv1.ReadJobLogsRequest{JobId: id} }},
+	"FollowParts":   {reads, false, func(id string) proto.Message { return &volleyv1.FollowPartsRequest{JobId: id} }},
+	"ReleaseParts":  {changes, false, func(id string) proto.Message { return &volleyv1.ReleasePartsRequest{JobId: id} }},
 	"CancelJob":     {changes, false, func(id string) proto.Message { return &volleyv1.CancelJobRequest{JobId: id} }},
 	"TerminateJob":  {changes, false, func(id string) proto.Message { return &volleyv1.TerminateJobRequest{JobId: id} }},
 	"RerunJob":      {changes, false, func(id string) proto.Message { return &volleyv1.RerunJobRequest{JobId: id} }},
@@ -406,7 +408,7 @@ func checkRead(c *colleague, m hostile.Method, call jobCall, id string, isSweep 
 // checkChange checks the response to a change, and what has become of the job.
 func (l *lab) checkChange(c *colleague, m hostile.Method, call jobCall) {
 	id := l.owner.submit(stuck("stuck"))
-	if m.Name() == "RerunJob" || m.Name() == "DeleteJobs" {
+	if m.Name() == "RerunJob" || m.Name() == "DeleteJobs" || m.Name() == "ReleaseParts" {
 		if err := l.owner.cancel(id); err != nil {
 			l.t.Fatal(err)
 		}
@@ -414,8 +416,9 @@ func (l *lab) checkChange(c *colleague, m hostile.Method, call jobCall) {
 	before := l.owner.describe(id)
 	text, err := c.call(m, call.request(id))
 	changed := !proto.Equal(before, l.owner.describe(id))
+	hasEffect := m.Name() != "ReleaseParts" // the job has no parts
 	switch {
-	case changed != c.mayChange, c.mayChange != (err == nil):
+	case changed != (c.mayChange && hasEffect), c.mayChange != (err == nil):
 		l.t.Errorf("%s as %s: changed %t, %v", m.Name(), c, changed, err)
 	case err != nil && (status.Code(err) != codes.PermissionDenied || c.Role != pki.Viewer && !strings.Contains(text, "belongs to ann: ask ann, a leader of the group vision or an operator")):
 		l.t.Errorf("%s as %s: %v", m.Name(), c, err)

@@ -135,7 +135,7 @@ var accessRules = map[string]accessRule{
 	volleyv1.ScheduleService_PauseSchedule_FullMethodName:  {minRole: pki.Submitter, writes: true},
 	volleyv1.ScheduleService_RunSchedule_FullMethodName:    {minRole: pki.Submitter, writes: true},
 	volleyv1.ScheduleService_DeleteSchedule_FullMethodName: {minRole: pki.Submitter, writes: true},
-	// For jobs and definitions; package api asks more for other resources.
+
 	volleyv1.PartService_FollowParts_FullMethodName:  {minRole: pki.Viewer},
 	volleyv1.PartService_ReleaseParts_FullMethodName: {minRole: pki.Submitter, writes: true},
 
@@ -143,6 +143,7 @@ var accessRules = map[string]accessRule{
 	volleyv1.SpaceService_GetSpaceUsage_FullMethodName: {minRole: pki.Viewer, coordinator: true},
 	volleyv1.SpaceService_RemoveBlobs_FullMethodName:   {coordinator: true},
 
+	// For jobs and definitions; package api asks more for other resources.
 	volleyv1.TagService_ChangeTags_FullMethodName: {minRole: pki.Submitter, writes: true},
 
 	images + "ListImages": {minRole: pki.Viewer},
