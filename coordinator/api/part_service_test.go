@@ -44,7 +44,10 @@ func (u *partUser) writePart(task workertest.Task) workertest.Result {
 		return result
 	}
 	var records sharding.Set
-	for e := range rows.Read(bytes.NewReader(result.Records.GetRows())) {
+	for e, err := range rows.Read(bytes.NewReader(result.Records.GetRows())) {
+		if err != nil {
+			panic(err)
+		}
 		records.Add(e.Record)
 	}
 	receipt := rows.Receipt{Part: 100*task.Job + task.Index, Rows: 2, Digest: string(u.digest)}

@@ -84,7 +84,7 @@ func positionsByKey(records []sharding.Run, field string, fieldsOf func(uint64) 
 
 func (p PartFile) matchColumn(column int, positions map[string]int) ([]PartRows, error) {
 	values := parquet.NewColumnChunkValueReader(parquet.MultiRowGroup(p.file.RowGroups()...).ColumnChunks()[column])
-	defer values.Close() //nolint:errcheck // only read
+	defer values.Close()
 	matched, batch := make([]PartRows, len(positions)), make([]parquet.Value, 1024)
 	for row := uint64(0); ; {
 		n, err := values.ReadValues(batch)

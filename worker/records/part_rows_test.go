@@ -65,7 +65,10 @@ func TestReceiptsAreReportedAsRuns(t *testing.T) {
 	tracker.Done(6, []byte(`{"label":"cat"}`))
 	tracker.Close()
 	got := ""
-	for e := range rows.ReadRuns(bytes.NewReader(report.GetRows())) {
+	for e, err := range rows.ReadRuns(bytes.NewReader(report.GetRows())) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		receipt, _ := e.Receipt()
 		got += fmt.Sprintln(e.Record, e.Failed, receipt)
 	}

@@ -35,7 +35,7 @@ func serveDataReads(conn net.Conn, in *lineReader, first []byte, open func(conte
 		}
 	}()
 	server := open(ctx)
-	defer server.Close() //nolint:errcheck // only read
+	defer server.Close()
 	for line := range lines {
 		if err := server.Serve(line, conn); err != nil {
 			_ = conn.Close() // ends the lines

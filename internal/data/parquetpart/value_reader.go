@@ -36,7 +36,7 @@ func (v *valueReader) beginPage(page []byte, kind format.Encoding) (err error) {
 		if kind == format.RLE {
 			v.indexes = &runReader[uint32]{width: 1, encoded: page[4:]}
 		}
-	case kind == format.RLEDictionary, kind == format.PlainDictionary:
+	case kind == format.RLEDictionary, kind == format.PlainDictionary: //nolint:staticcheck // other writers still use it
 		v.indexes = &runReader[uint32]{width: int(page[0]), encoded: page[1:]}
 	case kind != format.Plain:
 		v.plain, err = decodeToPlain(page, parquet.LookupEncoding(kind), libraryTypeOf(v.physical, v.width))

@@ -11,9 +11,8 @@ import (
 
 	"github.com/xuri/excelize/v2"
 
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
-
 	"github.com/volley-batch/volley/internal/data/columntype"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // numberFormat is what the format of a cell says about the meaning of its number. Rounding, separators,
