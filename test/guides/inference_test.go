@@ -25,7 +25,10 @@ type inference struct {
 	records      int
 }
 
-var inferences = []inference{{script: "label.py", data: "photos", records: 400}, {script: "embed.py", data: "texts", records: 1200}}
+var inferences = []inference{
+	{script: "inference/label.py", data: "photos", records: 400},
+	{script: "inference/embed.py", data: "texts", records: 1200},
+}
 
 // TestInference compares the table of each guide with that of a plain loop, and logs their speeds.
 func TestInference(t *testing.T) {
@@ -61,9 +64,9 @@ func secondsOf(w *workspace, line string) float64 {
 
 func (g inference) runTwice(w *workspace) {
 	w.run(g.byHand("add", 0, g.records**scale))
-	withVolley := secondsOf(w, "python "+g.script)
+	withVolley := secondsOf(w, "python "+filepath.Base(g.script))
 	w.run(g.byHand("add", 1, 5))
-	w.run("python " + g.script)
+	w.run("python " + filepath.Base(g.script))
 	if done := countNewRecords(w); done != 5 {
 		w.t.Errorf("the second run did %d records, want the 5 new ones", done)
 	}
@@ -82,7 +85,7 @@ func (g inference) loseANode(w *workspace) {
 	w.run(g.byHand("add", 0, g.records))
 	w.startCoordinator()
 	node := w.startNode("first")
-	script := w.start("python " + g.script)
+	script := w.start("python " + filepath.Base(g.script))
 	waittest.Until(w.t, "the first part", func() bool { return countNewRecords(w) > 0 })
 	w.stop(node, syscall.SIGTERM)
 	w.startNode("second")
@@ -94,7 +97,7 @@ func (g inference) loseANode(w *workspace) {
 //test:quick
 func TestBatchesPageShowsTheScripts(t *testing.T) {
 	for _, guide := range inferences {
-		_, script, _ := strings.Cut(readFromTree(t, "examples/inference/"+guide.script), "\n")
+		_, script, _ := strings.Cut(readFromTree(t, "examples/"+guide.script), "\n")
 		if !strings.Contains(readFromTree(t, "docs/batches.md"), script+"```") {
 			t.Errorf("the page does not show %s", guide.script)
 		}
