@@ -267,12 +267,35 @@ func readProcessInfo(pid int) (processInfo, bool) {
 		return processInfo{}, false
 	}
 	p := processInfo{start: st.Start}
-	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
-	if err != nil {
-		return p, true
+	dir := "/proc/" + strconv.Itoa(pid)
+	for deadline := time.Now().Add(orphanTime); ; time.Sleep(100 * time.Microsecond) {
+		env, err := os.ReadFile(dir + "/environ")
+		if err != nil {
+			return p, true
+		}
+		p.task = taskNamedBy(strings.SplitSeq(string(env), "\x00"))
+		hasAllVariables := !slices.Contains(strings.Split(p.task, "/"), "")
+		if hasAllVariables || !wasCutByExec(dir, env) || time.Now().After(deadline) {
+			return p, true
+		}
 	}
-	p.task = taskNamedBy(strings.SplitSeq(string(env), "\x00"))
-	return p, true
+}
+
+// wasCutByExec reports whether the process in dir was replacing its program while env was read from it.
+// The kernel then gives a part of the environment, or nothing.
+func wasCutByExec(dir string, env []byte) bool {
+	// The numbers of fields in proc_pid_stat(5). exec sets startCode after the environment.
+	const afterName, memorySize, startCode, envStart, envEnd = 3, 23, 26, 50, 51
+	stat, _ := os.ReadFile(dir + "/stat") // empty if the process is gone
+	words := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
+	if len(words) <= envEnd-afterName {
+		return false
+	}
+	field := func(number int) uint64 {
+		value, _ := strconv.ParseUint(string(words[number-afterName]), 10, 64)
+		return value
+	}
+	return field(memorySize) != 0 && (field(startCode) == 0 || field(envEnd)-field(envStart) != uint64(len(env)))
 }
 
 // taskNamedBy returns the processInfo.task for an environment.

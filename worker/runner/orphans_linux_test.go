@@ -73,6 +73,26 @@ func TestTaskThatIsBeingStartedOwnsItsOrphans(t *testing.T) {
 	}
 }
 
+//test:system
+func TestProcessNamesItsTaskDuringExec(t *testing.T) {
+	t.Parallel()
+	const script = `[ "$1" = 0 ] || exec sh -c "$0" "$0" $(($1 - 1)); read -r x`
+	cmd := exec.Command("sh", "-c", script, script, "300")
+	cmd.Env = append(os.Environ(), "VOLLEY_JOB_ID=1", "VOLLEY_INDEX=2", "VOLLEY_LEASE=3")
+	if _, err := cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
+	for range 2000 {
+		if p, _ := readProcessInfo(cmd.Process.Pid); p.task != "1/2/3" {
+			t.Fatalf("its task is %q, want 1/2/3", p.task)
+		}
+	}
+}
+
 func tryOrphans() string {
 	r, err := New(Options{NoCgroups: true})
 	if err != nil {
