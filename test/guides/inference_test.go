@@ -64,6 +64,7 @@ func secondsOf(w *workspace, line string) float64 {
 
 func (g inference) runTwice(w *workspace) {
 	w.run(g.byHand("add", 0, g.records**scale))
+	w.run("python -c 'import timm, sentence_transformers'") // or the first run alone would read them from the disk
 	withVolley := secondsOf(w, "python "+filepath.Base(g.script))
 	w.run(g.byHand("add", 1, 5))
 	w.run("python " + filepath.Base(g.script))
