@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
@@ -67,6 +68,7 @@ func (g training) loseTwoNodes(w *workspace) {
 // holdInEpoch lets a new attempt train for an epoch and a half, and waits until its live curve has the finished epochs.
 func (g training) holdInEpoch(pacer *pacer, epoch int) *os.Process {
 	task := pacer.holdAfter(g.stepsPerEpoch * 3 / 2)
+	time.Sleep(2 * time.Second) // a save that is followed by a kill within a second counts as interrupted
 	waittest.Until(pacer.w.t, "the live curve", func() bool { return len(g.readCurve(pacer.w, "0")) == epoch-1 })
 	return task
 }
