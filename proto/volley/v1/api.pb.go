@@ -1254,7 +1254,9 @@ type DescribeJobsRequest struct {
 	// asked for while it waits.
 	WithExplanations bool `protobuf:"varint,4,opt,name=with_explanations,json=withExplanations,proto3" json:"with_explanations,omitempty"`
 	// Include JobDetail.reused. Not with `brief`.
-	WithReused    bool `protobuf:"varint,5,opt,name=with_reused,json=withReused,proto3" json:"with_reused,omitempty"`
+	WithReused bool `protobuf:"varint,5,opt,name=with_reused,json=withReused,proto3" json:"with_reused,omitempty"`
+	// Include JobDetail.place. Not with `brief`.
+	WithPlaces    bool `protobuf:"varint,6,opt,name=with_places,json=withPlaces,proto3" json:"with_places,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1320,6 +1322,13 @@ func (x *DescribeJobsRequest) GetWithExplanations() bool {
 func (x *DescribeJobsRequest) GetWithReused() bool {
 	if x != nil {
 		return x.WithReused
+	}
+	return false
+}
+
+func (x *DescribeJobsRequest) GetWithPlaces() bool {
+	if x != nil {
+		return x.WithPlaces
 	}
 	return false
 }
@@ -1400,7 +1409,10 @@ type JobDetail struct {
 	// With `with_reused`: which tasks have reused a result, ascending.
 	Reused []*ReusedTasks `protobuf:"bytes,21,rep,name=reused,proto3" json:"reused,omitempty"`
 	// With with_reused: the point jobs whose logs its tasks show, see SweepPoint.
-	PointJobs     []uint64 `protobuf:"varint,140,rep,packed,name=point_jobs,json=pointJobs,proto3" json:"point_jobs,omitempty"`
+	PointJobs []uint64 `protobuf:"varint,140,rep,packed,name=point_jobs,json=pointJobs,proto3" json:"point_jobs,omitempty"`
+	// With `with_places`, for a task that has started, of a job that the caller
+	// may change.
+	Place         *TaskPlace `protobuf:"bytes,546,opt,name=place,proto3" json:"place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1480,6 +1492,13 @@ func (x *JobDetail) GetReused() []*ReusedTasks {
 func (x *JobDetail) GetPointJobs() []uint64 {
 	if x != nil {
 		return x.PointJobs
+	}
+	return nil
+}
+
+func (x *JobDetail) GetPlace() *TaskPlace {
+	if x != nil {
+		return x.Place
 	}
 	return nil
 }
@@ -2542,7 +2561,10 @@ type ReadLogsRequest struct {
 	After []*LogPosition `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
 	// Asks for a part of the output, with its times. The only response has
 	// `excerpt`. Not with `streams`, `follow`, `tail_bytes`, `after`, or all ranks.
-	Query         *LogQuery `protobuf:"bytes,7,opt,name=query,proto3" json:"query,omitempty"`
+	Query *LogQuery `protobuf:"bytes,7,opt,name=query,proto3" json:"query,omitempty"`
+	// Asks a connected node for files instead of output, for those who may change
+	// the job. Of the other fields, only `job_id` and `attempt` count.
+	LeftFiles     *LeftFilesQuery `protobuf:"bytes,8,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2622,6 +2644,13 @@ func (x *ReadLogsRequest) GetAfter() []*LogPosition {
 func (x *ReadLogsRequest) GetQuery() *LogQuery {
 	if x != nil {
 		return x.Query
+	}
+	return nil
+}
+
+func (x *ReadLogsRequest) GetLeftFiles() *LeftFilesQuery {
+	if x != nil {
+		return x.LeftFiles
 	}
 	return nil
 }
@@ -6301,7 +6330,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -6363,21 +6392,23 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x1f\n" +
 	"\vin_progress\x18\x06 \x01(\x04R\n" +
-	"inProgress\"\xaf\x01\n" +
+	"inProgress\"\xd0\x01\n" +
 	"\x13DescribeJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
 	"\twith_spec\x18\x02 \x01(\bR\bwithSpec\x12\x14\n" +
 	"\x05brief\x18\x03 \x01(\bR\x05brief\x12+\n" +
 	"\x11with_explanations\x18\x04 \x01(\bR\x10withExplanations\x12\x1f\n" +
 	"\vwith_reused\x18\x05 \x01(\bR\n" +
-	"withReused\"\x95\x02\n" +
+	"withReused\x12\x1f\n" +
+	"\vwith_places\x18\x06 \x01(\bR\n" +
+	"withPlaces\"\x95\x02\n" +
 	"\x14DescribeJobsResponse\x12(\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x14.volley.v1.JobDetailR\x04jobs\x12\x1c\n" +
 	"\tpositions\x18\x02 \x03(\rR\tpositions\x12U\n" +
 	"\fexplanations\x18\x03 \x03(\v21.volley.v1.DescribeJobsResponse.ExplanationsEntryR\fexplanations\x1a^\n" +
 	"\x11ExplanationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
-	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xbb\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xe8\x02\n" +
 	"\tJobDetail\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12&\n" +
 	"\x05child\x18\x02 \x01(\v2\x10.volley.v1.ChildR\x05child\x12&\n" +
@@ -6388,7 +6419,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"spotAdvice\x12.\n" +
 	"\x06reused\x18\x15 \x03(\v2\x16.volley.v1.ReusedTasksR\x06reused\x12\x1e\n" +
 	"\n" +
-	"point_jobs\x18\x8c\x01 \x03(\x04R\tpointJobs\"x\n" +
+	"point_jobs\x18\x8c\x01 \x03(\x04R\tpointJobs\x12+\n" +
+	"\x05place\x18\xa2\x04 \x01(\v2\x14.volley.v1.TaskPlaceR\x05place\"x\n" +
 	"\vReusedTasks\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x1e\n" +
@@ -6468,7 +6500,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\bchildren\x18\x01 \x01(\x04R\bchildren\",\n" +
 	"\x11DeleteJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"\x14\n" +
-	"\x12DeleteJobsResponse\"\x82\x02\n" +
+	"\x12DeleteJobsResponse\"\xbc\x02\n" +
 	"\x0fReadLogsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12.\n" +
@@ -6477,7 +6509,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"tail_bytes\x18\x05 \x01(\x03R\ttailBytes\x12,\n" +
 	"\x05after\x18\x06 \x03(\v2\x16.volley.v1.LogPositionR\x05after\x12)\n" +
-	"\x05query\x18\a \x01(\v2\x13.volley.v1.LogQueryR\x05query\"\x85\x01\n" +
+	"\x05query\x18\a \x01(\v2\x13.volley.v1.LogQueryR\x05query\x128\n" +
+	"\n" +
+	"left_files\x18\b \x01(\v2\x19.volley.v1.LeftFilesQueryR\tleftFiles\"\x85\x01\n" +
 	"\bLogQuery\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -7000,16 +7034,18 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*GetFlowResponse)(nil),          // 84: volley.v1.GetFlowResponse
 	(*Dependency)(nil),               // 85: volley.v1.Dependency
 	(*Child)(nil),                    // 86: volley.v1.Child
-	(JobState)(0),                    // 87: volley.v1.JobState
-	(*Label)(nil),                    // 88: volley.v1.Label
-	(*Turn)(nil),                     // 89: volley.v1.Turn
-	(BlockCause)(0),                  // 90: volley.v1.BlockCause
-	(*Wait)(nil),                     // 91: volley.v1.Wait
-	(*Reads)(nil),                    // 92: volley.v1.Reads
-	(*Resources)(nil),                // 93: volley.v1.Resources
-	(*ImageSupport)(nil),             // 94: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 95: volley.v1.Saving
-	(*MetricSeries)(nil),             // 96: volley.v1.MetricSeries
+	(*TaskPlace)(nil),                // 87: volley.v1.TaskPlace
+	(JobState)(0),                    // 88: volley.v1.JobState
+	(*Label)(nil),                    // 89: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 90: volley.v1.LeftFilesQuery
+	(*Turn)(nil),                     // 91: volley.v1.Turn
+	(BlockCause)(0),                  // 92: volley.v1.BlockCause
+	(*Wait)(nil),                     // 93: volley.v1.Wait
+	(*Reads)(nil),                    // 94: volley.v1.Reads
+	(*Resources)(nil),                // 95: volley.v1.Resources
+	(*ImageSupport)(nil),             // 96: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 97: volley.v1.Saving
+	(*MetricSeries)(nil),             // 98: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7028,119 +7064,121 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	85,  // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
 	20,  // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
 	19,  // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	87,  // 16: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	88,  // 17: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 18: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	83,  // 19: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	87,  // 20: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	86,  // 21: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	83,  // 22: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,   // 23: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	40,  // 24: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	36,  // 25: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	1,   // 26: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	38,  // 27: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	39,  // 28: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	39,  // 29: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	39,  // 30: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 31: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 32: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	37,  // 33: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	87,  // 34: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 35: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	44,  // 36: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 37: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	87,  // 38: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 39: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	86,  // 40: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	87,  // 41: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 42: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	51,  // 43: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 44: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	89,  // 45: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	90,  // 46: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 47: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 48: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	91,  // 49: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	92,  // 50: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	4,   // 51: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 52: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 53: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 54: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 55: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	93,  // 56: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	93,  // 57: volley.v1.Node.used:type_name -> volley.v1.Resources
-	88,  // 58: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 59: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 60: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 61: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	94,  // 62: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 63: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 64: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 65: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 66: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 67: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	93,  // 68: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	95,  // 69: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	96,  // 70: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 71: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 72: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 73: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	77,  // 74: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 75: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	79,  // 76: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	80,  // 77: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	86,  // 78: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 79: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 80: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 81: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 82: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 83: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	76,  // 84: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 85: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 86: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 87: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 88: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 89: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 90: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 91: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 92: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 93: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 94: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 95: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 96: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 97: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 98: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	70,  // 99: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	72,  // 100: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	74,  // 101: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 102: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 103: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 104: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 105: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	78,  // 106: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 107: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 108: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 109: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 110: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 111: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 112: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 113: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 114: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 115: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 116: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 117: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 118: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 119: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 120: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	71,  // 121: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	73,  // 122: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	75,  // 123: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	102, // [102:124] is the sub-list for method output_type
-	80,  // [80:102] is the sub-list for method input_type
-	80,  // [80:80] is the sub-list for extension type_name
-	80,  // [80:80] is the sub-list for extension extendee
-	0,   // [0:80] is the sub-list for field type_name
+	87,  // 16: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	88,  // 17: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	89,  // 18: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 19: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	83,  // 20: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	88,  // 21: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	86,  // 22: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	83,  // 23: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,   // 24: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	40,  // 25: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	36,  // 26: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	90,  // 27: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 28: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	38,  // 29: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	39,  // 30: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	39,  // 31: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	39,  // 32: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 33: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 34: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	37,  // 35: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	88,  // 36: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 37: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	44,  // 38: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 39: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	88,  // 40: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 41: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	86,  // 42: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	88,  // 43: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 44: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	51,  // 45: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 46: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	91,  // 47: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	92,  // 48: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 49: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 50: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	93,  // 51: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	94,  // 52: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	4,   // 53: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 54: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 55: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 56: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 57: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	95,  // 58: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	95,  // 59: volley.v1.Node.used:type_name -> volley.v1.Resources
+	89,  // 60: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 61: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 62: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 63: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	96,  // 64: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 65: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 66: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 67: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 68: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 69: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	95,  // 70: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	97,  // 71: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	98,  // 72: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 73: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 74: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 75: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	77,  // 76: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 77: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	79,  // 78: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	80,  // 79: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	86,  // 80: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 81: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 82: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 83: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 84: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 85: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	76,  // 86: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 87: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 88: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 89: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 90: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 91: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 92: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 93: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 94: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 95: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 96: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 97: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 98: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 99: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 100: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	70,  // 101: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	72,  // 102: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	74,  // 103: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 104: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 105: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 106: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 107: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	78,  // 108: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 109: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 110: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 111: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 112: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 113: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 114: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 115: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 116: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 117: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 118: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 119: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 120: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 121: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 122: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	71,  // 123: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	73,  // 124: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	75,  // 125: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	104, // [104:126] is the sub-list for method output_type
+	82,  // [82:104] is the sub-list for method input_type
+	82,  // [82:82] is the sub-list for extension type_name
+	82,  // [82:82] is the sub-list for extension extendee
+	0,   // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7151,6 +7189,7 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_flow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
+	file_volley_v1_login_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_reads_proto_init()

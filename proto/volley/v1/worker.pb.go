@@ -1422,7 +1422,9 @@ type Hello struct {
 	// It knows what jobs of format 9 ask of a worker, such as Metric.score.
 	KnowsFormat9 bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
 	// The launch that has started it. Empty: it was started by hand.
-	LaunchId      string `protobuf:"bytes,41,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
+	LaunchId string `protobuf:"bytes,41,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
+	// Only with launch_id.
+	Login         *NodeLogin `protobuf:"bytes,546,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1630,6 +1632,13 @@ func (x *Hello) GetLaunchId() string {
 		return x.LaunchId
 	}
 	return ""
+}
+
+func (x *Hello) GetLogin() *NodeLogin {
+	if x != nil {
+		return x.Login
+	}
+	return nil
 }
 
 // HeldLease is the worker's state of one lease.
@@ -3717,7 +3726,10 @@ type LogRequest struct {
 	Space bool `protobuf:"varint,340,opt,name=space,proto3" json:"space,omitempty"`
 	// Ask for what the attempt has left. The data is a RereadResponse. `stream` is
 	// not set, so older workers refuse the request.
-	Reread        *RereadRequest `protobuf:"bytes,17,opt,name=reread,proto3" json:"reread,omitempty"`
+	Reread *RereadRequest `protobuf:"bytes,17,opt,name=reread,proto3" json:"reread,omitempty"`
+	// Ask for the files of the attempt. `stream` is not set, so older workers refuse
+	// the request.
+	LeftFiles     *LeftFilesQuery `protobuf:"bytes,546,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3878,6 +3890,13 @@ func (x *LogRequest) GetReread() *RereadRequest {
 	return nil
 }
 
+func (x *LogRequest) GetLeftFiles() *LeftFilesQuery {
+	if x != nil {
+		return x.LeftFiles
+	}
+	return nil
+}
+
 // TaskOutput is a part of the output of one of several attempts.
 type TaskOutput struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -4032,7 +4051,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4143,7 +4162,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xfb\x06\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xae\a\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4170,7 +4189,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x18rereads_condemned_blocks\x18\xd4\x02 \x01(\bR\x16rereadsCondemnedBlocks\x12#\n" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
 	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12!\n" +
-	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"|\n" +
+	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x121\n" +
+	"\x05login\x18\xa2\x04 \x01(\v2\x14.volley.v1.NodeLoginB\x04\x80\xd3\x18\tR\x05login\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
@@ -4352,7 +4372,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
 	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
-	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xb5\x04\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xf0\x04\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4377,7 +4397,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"sharedPath\x12)\n" +
 	"\x05query\x18\x10 \x01(\v2\x13.volley.v1.LogQueryR\x05query\x12\x15\n" +
 	"\x05space\x18\xd4\x02 \x01(\bR\x05space\x120\n" +
-	"\x06reread\x18\x11 \x01(\v2\x18.volley.v1.RereadRequestR\x06reread\"\x92\x01\n" +
+	"\x06reread\x18\x11 \x01(\v2\x18.volley.v1.RereadRequestR\x06reread\x129\n" +
+	"\n" +
+	"left_files\x18\xa2\x04 \x01(\v2\x19.volley.v1.LeftFilesQueryR\tleftFiles\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
@@ -4477,19 +4499,21 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*Resources)(nil),        // 45: volley.v1.Resources
 	(*Label)(nil),            // 46: volley.v1.Label
 	(*ImageSupport)(nil),     // 47: volley.v1.ImageSupport
-	(*PostponedTasks)(nil),   // 48: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 49: volley.v1.Reads
-	(*StageTimes)(nil),       // 50: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 51: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 52: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 53: volley.v1.ImagePull
-	(*Pauses)(nil),           // 54: volley.v1.Pauses
-	(*EnvVar)(nil),           // 55: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 56: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 57: volley.v1.AddedRecord
-	(LogStream)(0),           // 58: volley.v1.LogStream
-	(*LogQuery)(nil),         // 59: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 60: volley.v1.RereadRequest
+	(*NodeLogin)(nil),        // 48: volley.v1.NodeLogin
+	(*PostponedTasks)(nil),   // 49: volley.v1.PostponedTasks
+	(*Reads)(nil),            // 50: volley.v1.Reads
+	(*StageTimes)(nil),       // 51: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 52: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 53: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 54: volley.v1.ImagePull
+	(*Pauses)(nil),           // 55: volley.v1.Pauses
+	(*EnvVar)(nil),           // 56: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 57: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 58: volley.v1.AddedRecord
+	(LogStream)(0),           // 59: volley.v1.LogStream
+	(*LogQuery)(nil),         // 60: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 61: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),   // 62: volley.v1.LeftFilesQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4519,52 +4543,54 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	7,  // 24: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	4,  // 25: volley.v1.Hello.machine:type_name -> volley.v1.Machine
 	47, // 26: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	17, // 27: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	18, // 28: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	43, // 29: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	48, // 30: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	49, // 31: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	50, // 32: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	32, // 33: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	33, // 34: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	34, // 35: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	36, // 36: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	37, // 37: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	31, // 38: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	23, // 39: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	21, // 40: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	51, // 41: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	20, // 42: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 43: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	52, // 44: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	53, // 45: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	54, // 46: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	22, // 47: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	24, // 48: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	28, // 49: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	55, // 50: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	30, // 51: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	56, // 52: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	55, // 53: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	35, // 54: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	18, // 55: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	57, // 56: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	58, // 57: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	58, // 58: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	59, // 59: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	60, // 60: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	58, // 61: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 62: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	27, // 63: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	25, // 64: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	19, // 65: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	29, // 66: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	26, // 67: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	65, // [65:68] is the sub-list for method output_type
-	62, // [62:65] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	48, // 27: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	17, // 28: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	18, // 29: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	43, // 30: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	49, // 31: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	50, // 32: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	51, // 33: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	32, // 34: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	33, // 35: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	34, // 36: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	36, // 37: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	37, // 38: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	31, // 39: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	23, // 40: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	21, // 41: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	52, // 42: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	20, // 43: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 44: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	53, // 45: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	54, // 46: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	55, // 47: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	22, // 48: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	24, // 49: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	28, // 50: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	56, // 51: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	30, // 52: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	57, // 53: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	56, // 54: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	35, // 55: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	18, // 56: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	58, // 57: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	59, // 58: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	59, // 59: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	60, // 60: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	61, // 61: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	62, // 62: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	59, // 63: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 64: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	27, // 65: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	25, // 66: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	19, // 67: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	29, // 68: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	26, // 69: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	67, // [67:70] is the sub-list for method output_type
+	64, // [64:67] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4578,6 +4604,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_login_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_reread_proto_init()
