@@ -853,6 +853,11 @@ type PlanJobResponse struct {
 	KnowsReads bool `protobuf:"varint,610,opt,name=knows_reads,json=knowsReads,proto3" json:"knows_reads,omitempty"`
 	// With reads_only: the paths for ReadTracking.states.
 	UsedInPlace []string `protobuf:"bytes,611,rep,name=used_in_place,json=usedInPlace,proto3" json:"used_in_place,omitempty"`
+	// With reads_only: an earlier job has NodeCheck.remote.
+	HasNodeFacts bool `protobuf:"varint,740,opt,name=has_node_facts,json=hasNodeFacts,proto3" json:"has_node_facts,omitempty"`
+	// The plan assumes that the nodes are as they were. To have that checked, submit
+	// the job with this as Deferred.probe.
+	Probe *NodeProbe `protobuf:"bytes,741,opt,name=probe,proto3" json:"probe,omitempty"`
 	// With ResultTable.written_by_tasks: how many rows of the table are not
 	// reused, and so will be removed from it.
 	DroppedRows   uint64 `protobuf:"varint,560,opt,name=dropped_rows,json=droppedRows,proto3" json:"dropped_rows,omitempty"`
@@ -1026,6 +1031,20 @@ func (x *PlanJobResponse) GetKnowsReads() bool {
 func (x *PlanJobResponse) GetUsedInPlace() []string {
 	if x != nil {
 		return x.UsedInPlace
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetHasNodeFacts() bool {
+	if x != nil {
+		return x.HasNodeFacts
+	}
+	return false
+}
+
+func (x *PlanJobResponse) GetProbe() *NodeProbe {
+	if x != nil {
+		return x.Probe
 	}
 	return nil
 }
@@ -3598,7 +3617,9 @@ type ExplainJobResponse struct {
 	// As in Job, for the job or the task. `reason` says it too.
 	Waits []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
 	// What its tasks, and those whose results it reuses, have used. Not with `brief`.
-	Reads         *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	Reads *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	// What the nodes of the job had, or the node of the task. Not with `brief`.
+	NodeFacts     []*NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3713,6 +3734,13 @@ func (x *ExplainJobResponse) GetWaits() []*Wait {
 func (x *ExplainJobResponse) GetReads() *Reads {
 	if x != nil {
 		return x.Reads
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetNodeFacts() []*NodeFact {
+	if x != nil {
+		return x.NodeFacts
 	}
 	return nil
 }
@@ -6330,7 +6358,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -6345,7 +6373,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
 	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\x12\x1e\n" +
 	"\n" +
-	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xe3\x05\n" +
+	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xb7\x06\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6372,7 +6400,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\x12 \n" +
 	"\vknows_reads\x18\xe2\x04 \x01(\bR\n" +
 	"knowsReads\x12#\n" +
-	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\x12\"\n" +
+	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\x12%\n" +
+	"\x0ehas_node_facts\x18\xe4\x05 \x01(\bR\fhasNodeFacts\x12+\n" +
+	"\x05probe\x18\xe5\x05 \x01(\v2\x14.volley.v1.NodeProbeR\x05probe\x12\"\n" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
@@ -6581,7 +6611,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x99\x04\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xce\x04\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -6595,7 +6625,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\x12<\n" +
 	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12'\n" +
-	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\"d\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\x123\n" +
+	"\n" +
+	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +
@@ -7032,20 +7064,22 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*JobSpec)(nil),                  // 82: volley.v1.JobSpec
 	(*Job)(nil),                      // 83: volley.v1.Job
 	(*GetFlowResponse)(nil),          // 84: volley.v1.GetFlowResponse
-	(*Dependency)(nil),               // 85: volley.v1.Dependency
-	(*Child)(nil),                    // 86: volley.v1.Child
-	(*TaskPlace)(nil),                // 87: volley.v1.TaskPlace
-	(JobState)(0),                    // 88: volley.v1.JobState
-	(*Label)(nil),                    // 89: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 90: volley.v1.LeftFilesQuery
-	(*Turn)(nil),                     // 91: volley.v1.Turn
-	(BlockCause)(0),                  // 92: volley.v1.BlockCause
-	(*Wait)(nil),                     // 93: volley.v1.Wait
-	(*Reads)(nil),                    // 94: volley.v1.Reads
-	(*Resources)(nil),                // 95: volley.v1.Resources
-	(*ImageSupport)(nil),             // 96: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 97: volley.v1.Saving
-	(*MetricSeries)(nil),             // 98: volley.v1.MetricSeries
+	(*NodeProbe)(nil),                // 85: volley.v1.NodeProbe
+	(*Dependency)(nil),               // 86: volley.v1.Dependency
+	(*Child)(nil),                    // 87: volley.v1.Child
+	(*TaskPlace)(nil),                // 88: volley.v1.TaskPlace
+	(JobState)(0),                    // 89: volley.v1.JobState
+	(*Label)(nil),                    // 90: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 91: volley.v1.LeftFilesQuery
+	(*Turn)(nil),                     // 92: volley.v1.Turn
+	(BlockCause)(0),                  // 93: volley.v1.BlockCause
+	(*Wait)(nil),                     // 94: volley.v1.Wait
+	(*Reads)(nil),                    // 95: volley.v1.Reads
+	(*NodeFact)(nil),                 // 96: volley.v1.NodeFact
+	(*Resources)(nil),                // 97: volley.v1.Resources
+	(*ImageSupport)(nil),             // 98: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 99: volley.v1.Saving
+	(*MetricSeries)(nil),             // 100: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7055,130 +7089,132 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
 	84,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	85,  // 7: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	18,  // 8: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	81,  // 9: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	83,  // 10: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	86,  // 11: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	82,  // 12: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	85,  // 13: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	20,  // 14: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	19,  // 15: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	87,  // 16: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	88,  // 17: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	89,  // 18: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 19: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	83,  // 20: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	88,  // 21: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	86,  // 22: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	83,  // 23: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,   // 24: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	40,  // 25: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	36,  // 26: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	90,  // 27: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 28: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	38,  // 29: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	39,  // 30: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	39,  // 31: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	39,  // 32: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 33: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 34: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	37,  // 35: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	88,  // 36: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 37: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	44,  // 38: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 39: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	88,  // 40: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 41: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	86,  // 42: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	88,  // 43: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 44: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	51,  // 45: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 46: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	91,  // 47: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	92,  // 48: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 49: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 50: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	93,  // 51: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	94,  // 52: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	4,   // 53: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 54: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 55: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 56: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 57: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	95,  // 58: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	95,  // 59: volley.v1.Node.used:type_name -> volley.v1.Resources
-	89,  // 60: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 61: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 62: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 63: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	96,  // 64: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 65: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 66: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 67: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 68: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 69: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	95,  // 70: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	97,  // 71: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	98,  // 72: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 73: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 74: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 75: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	77,  // 76: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 77: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	79,  // 78: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	80,  // 79: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	86,  // 80: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 81: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 82: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 83: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 84: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 85: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	76,  // 86: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 87: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 88: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 89: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 90: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 91: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 92: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 93: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 94: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 95: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 96: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 97: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 98: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 99: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 100: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	70,  // 101: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	72,  // 102: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	74,  // 103: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 104: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 105: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 106: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 107: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	78,  // 108: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 109: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 110: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 111: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 112: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 113: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 114: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 115: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 116: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 117: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 118: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 119: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 120: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 121: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 122: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	71,  // 123: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	73,  // 124: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	75,  // 125: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	104, // [104:126] is the sub-list for method output_type
-	82,  // [82:104] is the sub-list for method input_type
-	82,  // [82:82] is the sub-list for extension type_name
-	82,  // [82:82] is the sub-list for extension extendee
-	0,   // [0:82] is the sub-list for field type_name
+	85,  // 7: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	86,  // 8: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	18,  // 9: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	81,  // 10: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	83,  // 11: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	87,  // 12: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	82,  // 13: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	86,  // 14: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	20,  // 15: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	19,  // 16: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	88,  // 17: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	89,  // 18: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	90,  // 19: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 20: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	83,  // 21: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	89,  // 22: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	87,  // 23: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	83,  // 24: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,   // 25: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	40,  // 26: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	36,  // 27: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	91,  // 28: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 29: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	38,  // 30: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	39,  // 31: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	39,  // 32: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	39,  // 33: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 34: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 35: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	37,  // 36: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	89,  // 37: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 38: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	44,  // 39: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 40: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	89,  // 41: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 42: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	87,  // 43: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	89,  // 44: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 45: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	51,  // 46: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 47: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	92,  // 48: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	93,  // 49: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 50: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 51: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	94,  // 52: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	95,  // 53: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	96,  // 54: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	4,   // 55: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 56: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 57: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 58: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 59: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	97,  // 60: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	97,  // 61: volley.v1.Node.used:type_name -> volley.v1.Resources
+	90,  // 62: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 63: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 64: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 65: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	98,  // 66: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 67: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 68: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 69: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 70: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 71: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	97,  // 72: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	99,  // 73: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	100, // 74: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 75: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 76: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 77: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	77,  // 78: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 79: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	79,  // 80: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	80,  // 81: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	87,  // 82: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 83: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 84: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 85: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 86: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 87: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	76,  // 88: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 89: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 90: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 91: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 92: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 93: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 94: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 95: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 96: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 97: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 98: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 99: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 100: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 101: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 102: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	70,  // 103: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	72,  // 104: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	74,  // 105: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 106: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 107: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 108: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 109: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	78,  // 110: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 111: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 112: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 113: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 114: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 115: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 116: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 117: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 118: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 119: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 120: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 121: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 122: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 123: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 124: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	71,  // 125: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	73,  // 126: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	75,  // 127: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	106, // [106:128] is the sub-list for method output_type
+	84,  // [84:106] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7191,6 +7227,7 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_login_proto_init()
 	file_volley_v1_metric_proto_init()
+	file_volley_v1_node_fact_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_share_proto_init()

@@ -4619,7 +4619,9 @@ type Deferred struct {
 	KeepDone bool `protobuf:"varint,2,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
 	// The records of the map are to be read. Until then Map.data has those that the
 	// submitter has found; if it is unset, the job counts as one task.
-	Records       *DeferredRecords `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	Records *DeferredRecords `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	// The job is completed on one of its own nodes, also with a .volley directory.
+	Probe         *NodeProbe `protobuf:"bytes,740,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4671,6 +4673,13 @@ func (x *Deferred) GetKeepDone() bool {
 func (x *Deferred) GetRecords() *DeferredRecords {
 	if x != nil {
 		return x.Records
+	}
+	return nil
+}
+
+func (x *Deferred) GetProbe() *NodeProbe {
+	if x != nil {
+		return x.Probe
 	}
 	return nil
 }
@@ -6750,7 +6759,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -7095,11 +7104,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"Dependency\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12-\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12)\n" +
-	"\rgives_records\x18n \x01(\bB\x04\x80\xd3\x18\bR\fgivesRecords\"\x85\x01\n" +
+	"\rgives_records\x18n \x01(\bB\x04\x80\xd3\x18\bR\fgivesRecords\"\xb8\x01\n" +
 	"\bDeferred\x12\x1a\n" +
 	"\x05reuse\x18\x01 \x01(\bB\x04\x80\xd3\x18\bR\x05reuse\x12!\n" +
 	"\tkeep_done\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\x12:\n" +
-	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\"\x9f\x04\n" +
+	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\x121\n" +
+	"\x05probe\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeProbeB\x04\x80\xd3\x18\tR\x05probe\"\x9f\x04\n" +
 	"\x0fDeferredRecords\x122\n" +
 	"\x06format\x18\x01 \x01(\x0e2\x14.volley.v1.MapFormatB\x04\x80\xd3\x18\bR\x06format\x12!\n" +
 	"\tno_header\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bnoHeader\x12'\n" +
@@ -7497,15 +7507,16 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*BusinessCalendar)(nil), // 78: volley.v1.BusinessCalendar
 	(*Submitter)(nil),        // 79: volley.v1.Submitter
 	(*Grow)(nil),             // 80: volley.v1.Grow
-	(Score)(0),               // 81: volley.v1.Score
-	(InputRole)(0),           // 82: volley.v1.InputRole
-	(*StageTimes)(nil),       // 83: volley.v1.StageTimes
-	(*ImageWait)(nil),        // 84: volley.v1.ImageWait
-	(*Wait)(nil),             // 85: volley.v1.Wait
-	(*OutputFile)(nil),       // 86: volley.v1.OutputFile
-	(*ScoreGroup)(nil),       // 87: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),        // 88: volley.v1.EarlyStop
-	(*PartRows)(nil),         // 89: volley.v1.PartRows
+	(*NodeProbe)(nil),        // 81: volley.v1.NodeProbe
+	(Score)(0),               // 82: volley.v1.Score
+	(InputRole)(0),           // 83: volley.v1.InputRole
+	(*StageTimes)(nil),       // 84: volley.v1.StageTimes
+	(*ImageWait)(nil),        // 85: volley.v1.ImageWait
+	(*Wait)(nil),             // 86: volley.v1.Wait
+	(*OutputFile)(nil),       // 87: volley.v1.OutputFile
+	(*ScoreGroup)(nil),       // 88: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),        // 89: volley.v1.EarlyStop
+	(*PartRows)(nil),         // 90: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7583,39 +7594,40 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	7,   // 72: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
 	8,   // 73: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
 	50,  // 74: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	5,   // 75: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	51,  // 76: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 77: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 78: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	81,  // 79: volley.v1.Metric.score:type_name -> volley.v1.Score
-	82,  // 80: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	0,   // 81: volley.v1.Job.state:type_name -> volley.v1.JobState
-	55,  // 82: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27,  // 83: volley.v1.Job.labels:type_name -> volley.v1.Label
-	60,  // 84: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 85: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	83,  // 86: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	59,  // 87: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	58,  // 88: volley.v1.Job.cost:type_name -> volley.v1.Money
-	57,  // 89: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	84,  // 90: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	72,  // 91: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	85,  // 92: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	62,  // 93: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 94: volley.v1.Child.state:type_name -> volley.v1.JobState
-	61,  // 95: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	86,  // 96: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	87,  // 97: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	65,  // 98: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	64,  // 99: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	88,  // 100: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	89,  // 101: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 102: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	103, // [103:103] is the sub-list for method output_type
-	103, // [103:103] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	81,  // 75: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 76: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	51,  // 77: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 78: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 79: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	82,  // 80: volley.v1.Metric.score:type_name -> volley.v1.Score
+	83,  // 81: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	0,   // 82: volley.v1.Job.state:type_name -> volley.v1.JobState
+	55,  // 83: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 84: volley.v1.Job.labels:type_name -> volley.v1.Label
+	60,  // 85: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 86: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	84,  // 87: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	59,  // 88: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	58,  // 89: volley.v1.Job.cost:type_name -> volley.v1.Money
+	57,  // 90: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	85,  // 91: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	72,  // 92: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	86,  // 93: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	62,  // 94: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 95: volley.v1.Child.state:type_name -> volley.v1.JobState
+	61,  // 96: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	87,  // 97: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	88,  // 98: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	65,  // 99: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	64,  // 100: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	89,  // 101: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	90,  // 102: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 103: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	104, // [104:104] is the sub-list for method output_type
+	104, // [104:104] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7631,6 +7643,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_job_input_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_metric_proto_init()
+	file_volley_v1_node_fact_proto_init()
 	file_volley_v1_notify_proto_init()
 	file_volley_v1_output_proto_init()
 	file_volley_v1_parts_proto_init()

@@ -65,7 +65,9 @@ type Provenance struct {
 	// VOLLEY_DAY in JobSpec.env is part of the identity of a point.
 	DayCounts bool `protobuf:"varint,190,opt,name=day_counts,json=dayCounts,proto3" json:"day_counts,omitempty"`
 	// Unset: nobody records what tasks read.
-	Tracking      *ReadTracking `protobuf:"bytes,610,opt,name=tracking,proto3" json:"tracking,omitempty"`
+	Tracking *ReadTracking `protobuf:"bytes,610,opt,name=tracking,proto3" json:"tracking,omitempty"`
+	// Unset: what nodes have is neither recorded nor compared.
+	NodeCheck     *NodeCheck `protobuf:"bytes,740,opt,name=node_check,json=nodeCheck,proto3" json:"node_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +210,13 @@ func (x *Provenance) GetDayCounts() bool {
 func (x *Provenance) GetTracking() *ReadTracking {
 	if x != nil {
 		return x.Tracking
+	}
+	return nil
+}
+
+func (x *Provenance) GetNodeCheck() *NodeCheck {
+	if x != nil {
+		return x.NodeCheck
 	}
 	return nil
 }
@@ -479,7 +488,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/reads.proto\"\x95\x05\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xd1\x05\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -501,7 +510,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x12records_changed_at\x18o \x01(\x03B\x04\x80\xd3\x18\bR\x10recordsChangedAt\x12$\n" +
 	"\n" +
 	"day_counts\x18\xbe\x01 \x01(\bB\x04\x80\xd3\x18\bR\tdayCounts\x12:\n" +
-	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\"\xf6\x02\n" +
+	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\x12:\n" +
+	"\n" +
+	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\"\xf6\x02\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -548,16 +559,18 @@ var file_volley_v1_provenance_proto_goTypes = []any{
 	(*Upstream)(nil),     // 2: volley.v1.Upstream
 	(*NamedJob)(nil),     // 3: volley.v1.NamedJob
 	(*ReadTracking)(nil), // 4: volley.v1.ReadTracking
+	(*NodeCheck)(nil),    // 5: volley.v1.NodeCheck
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
 	1, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
 	2, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
 	4, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	5, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provenance_proto_init() }
@@ -566,6 +579,7 @@ func file_volley_v1_provenance_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_node_fact_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_provenance_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}

@@ -86,7 +86,9 @@ type Reads struct {
 	Paths []*PathUse `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
 	// Bit flags for what may be lacking. 1: files of the project that were opened.
 	// 2: all that only Python tells, since another program has run.
-	Gaps          uint32 `protobuf:"varint,2,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps uint32 `protobuf:"varint,2,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// Only in a LeaseReport, with NodeCheck.remote.
+	NodeFacts     []*NodeFact `protobuf:"bytes,3,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,6 +135,13 @@ func (x *Reads) GetGaps() uint32 {
 		return x.Gaps
 	}
 	return 0
+}
+
+func (x *Reads) GetNodeFacts() []*NodeFact {
+	if x != nil {
+		return x.NodeFacts
+	}
+	return nil
 }
 
 // PathUse is what tasks did with a file, a folder or a Python module.
@@ -433,10 +442,12 @@ var File_volley_v1_reads_proto protoreflect.FileDescriptor
 
 const file_volley_v1_reads_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/reads.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"Q\n" +
+	"\x15volley/v1/reads.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\"\x8b\x01\n" +
 	"\x05Reads\x12.\n" +
 	"\x05paths\x18\x01 \x03(\v2\x12.volley.v1.PathUseB\x04\x80\xd3\x18\tR\x05paths\x12\x18\n" +
-	"\x04gaps\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\x04gaps\"Y\n" +
+	"\x04gaps\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\x04gaps\x128\n" +
+	"\n" +
+	"node_facts\x18\x03 \x03(\v2\x13.volley.v1.NodeFactB\x04\x80\xd3\x18\tR\tnodeFacts\"Y\n" +
 	"\aPathUse\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04path\x12\x18\n" +
 	"\x04uses\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\x04uses\x12\x1a\n" +
@@ -485,17 +496,19 @@ var file_volley_v1_reads_proto_goTypes = []any{
 	(*ReadTracking)(nil),     // 3: volley.v1.ReadTracking
 	(*PathState)(nil),        // 4: volley.v1.PathState
 	(*InstalledPackage)(nil), // 5: volley.v1.InstalledPackage
+	(*NodeFact)(nil),         // 6: volley.v1.NodeFact
 }
 var file_volley_v1_reads_proto_depIdxs = []int32{
 	2, // 0: volley.v1.Reads.paths:type_name -> volley.v1.PathUse
-	4, // 1: volley.v1.ReadTracking.states:type_name -> volley.v1.PathState
-	5, // 2: volley.v1.ReadTracking.packages:type_name -> volley.v1.InstalledPackage
-	1, // 3: volley.v1.ReadTracking.inherited:type_name -> volley.v1.Reads
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	6, // 1: volley.v1.Reads.node_facts:type_name -> volley.v1.NodeFact
+	4, // 2: volley.v1.ReadTracking.states:type_name -> volley.v1.PathState
+	5, // 3: volley.v1.ReadTracking.packages:type_name -> volley.v1.InstalledPackage
+	1, // 4: volley.v1.ReadTracking.inherited:type_name -> volley.v1.Reads
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_reads_proto_init() }
@@ -504,6 +517,7 @@ func file_volley_v1_reads_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_node_fact_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

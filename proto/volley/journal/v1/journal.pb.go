@@ -5328,6 +5328,7 @@ type SnapshotJob struct {
 	Postponed    []*v1.PostponedTasks   `protobuf:"bytes,510,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	// Sorted by path, each once.
 	Reads         *v1.Reads      `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
+	NodeFacts     []*v1.NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	StageTimes    *v1.StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5765,6 +5766,13 @@ func (x *SnapshotJob) GetPostponed() []*v1.PostponedTasks {
 func (x *SnapshotJob) GetReads() *v1.Reads {
 	if x != nil {
 		return x.Reads
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetNodeFacts() []*v1.NodeFact {
+	if x != nil {
+		return x.NodeFacts
 	}
 	return nil
 }
@@ -6784,7 +6792,7 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x96 \n" +
@@ -7190,7 +7198,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xb8\x10\n" +
+	"\f_deadline_ms\"\xf3\x10\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -7260,7 +7268,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rpreempted_for\x183 \x01(\x04B\x04\x80\xd3\x18\aR\fpreemptedFor\x12S\n" +
 	"\rother_reasons\x184 \x01(\v2(.volley.journal.v1.SnapshotCancelReasonsB\x04\x80\xd3\x18\aR\fotherReasons\x12>\n" +
 	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
-	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x12=\n" +
+	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x129\n" +
+	"\n" +
+	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactB\x04\x80\xd3\x18\tR\tnodeFacts\x12=\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
 	"stageTimes\"\x95\x01\n" +
 	"\x15SnapshotCancelReasons\x12\x1a\n" +
@@ -7486,9 +7496,10 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.Device)(nil),             // 108: volley.v1.Device
 	(*v1.PostponedTasks)(nil),     // 109: volley.v1.PostponedTasks
 	(*v1.Reads)(nil),              // 110: volley.v1.Reads
-	(*v1.StageTimes)(nil),         // 111: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 112: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 113: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.NodeFact)(nil),           // 111: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 112: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 113: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 114: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -7620,17 +7631,18 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	53,  // 126: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
 	109, // 127: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
 	110, // 128: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	111, // 129: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	112, // 130: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	58,  // 131: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	113, // 132: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	60,  // 133: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	60,  // 134: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	135, // [135:135] is the sub-list for method output_type
-	135, // [135:135] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	111, // 129: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	112, // 130: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	113, // 131: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	58,  // 132: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	114, // 133: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	60,  // 134: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	60,  // 135: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	136, // [136:136] is the sub-list for method output_type
+	136, // [136:136] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
