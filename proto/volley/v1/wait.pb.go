@@ -35,6 +35,8 @@ const (
 	WaitKind_WAIT_KIND_INPUTS WaitKind = 4
 	// A limit, or one key of it such as a site, grants no permits for a while.
 	WaitKind_WAIT_KIND_PAUSE WaitKind = 5
+	// Nothing is wrong: their node fetches their files, or does what `detail` says.
+	WaitKind_WAIT_KIND_PREPARATION WaitKind = 6
 )
 
 // Enum value maps for WaitKind.
@@ -46,6 +48,7 @@ var (
 		3: "WAIT_KIND_DISK",
 		4: "WAIT_KIND_INPUTS",
 		5: "WAIT_KIND_PAUSE",
+		6: "WAIT_KIND_PREPARATION",
 	}
 	WaitKind_value = map[string]int32{
 		"WAIT_KIND_UNSPECIFIED":      0,
@@ -54,6 +57,7 @@ var (
 		"WAIT_KIND_DISK":             3,
 		"WAIT_KIND_INPUTS":           4,
 		"WAIT_KIND_PAUSE":            5,
+		"WAIT_KIND_PREPARATION":      6,
 	}
 )
 
@@ -102,7 +106,11 @@ type Wait struct {
 	// do not set this field and the next.
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
 	// How many tasks wait.
-	Tasks         uint64 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Tasks uint64 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// For WAIT_KIND_PREPARATION: how much of the job's files that node has. A total
+	// of 0: not known.
+	DoneBytes     int64 `protobuf:"varint,9,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	TotalBytes    int64 `protobuf:"varint,10,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +197,20 @@ func (x *Wait) GetNode() string {
 func (x *Wait) GetTasks() uint64 {
 	if x != nil {
 		return x.Tasks
+	}
+	return 0
+}
+
+func (x *Wait) GetDoneBytes() int64 {
+	if x != nil {
+		return x.DoneBytes
+	}
+	return 0
+}
+
+func (x *Wait) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
 	}
 	return 0
 }
@@ -518,7 +540,7 @@ var File_volley_v1_wait_proto protoreflect.FileDescriptor
 
 const file_volley_v1_wait_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xc5\x01\n" +
+	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x85\x02\n" +
 	"\x04Wait\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.volley.v1.WaitKindR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
@@ -527,7 +549,12 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	"\x05since\x18\x05 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\x06 \x01(\x03R\x05until\x12\x12\n" +
 	"\x04node\x18\a \x01(\tR\x04node\x12\x14\n" +
-	"\x05tasks\x18\b \x01(\x04R\x05tasks\"6\n" +
+	"\x05tasks\x18\b \x01(\x04R\x05tasks\x12\x1d\n" +
+	"\n" +
+	"done_bytes\x18\t \x01(\x03R\tdoneBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\n" +
+	" \x01(\x03R\n" +
+	"totalBytes\"6\n" +
 	"\tTaskWaits\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.volley.v1.TaskWaitR\x05tasks\"\x88\x01\n" +
 	"\bTaskWait\x12\x19\n" +
@@ -548,14 +575,15 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	"\fmay_postpone\x18\x03 \x01(\bR\vmayPostpone\"X\n" +
 	"\x0ePostponedTasks\x12\x18\n" +
 	"\x04runs\x18\x01 \x03(\x04B\x04\x80\xd3\x18\tR\x04runs\x12,\n" +
-	"\x05pause\x18\x02 \x01(\v2\x10.volley.v1.PauseB\x04\x80\xd3\x18\tR\x05pause*\xa0\x01\n" +
+	"\x05pause\x18\x02 \x01(\v2\x10.volley.v1.PauseB\x04\x80\xd3\x18\tR\x05pause*\xbb\x01\n" +
 	"\bWaitKind\x12\x19\n" +
 	"\x15WAIT_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16WAIT_KIND_OUTPUT_STORE\x10\x01\x12\x1e\n" +
 	"\x1aWAIT_KIND_CHECKPOINT_STORE\x10\x02\x12\x12\n" +
 	"\x0eWAIT_KIND_DISK\x10\x03\x12\x14\n" +
 	"\x10WAIT_KIND_INPUTS\x10\x04\x12\x13\n" +
-	"\x0fWAIT_KIND_PAUSE\x10\x05B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x0fWAIT_KIND_PAUSE\x10\x05\x12\x19\n" +
+	"\x15WAIT_KIND_PREPARATION\x10\x06B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_wait_proto_rawDescOnce sync.Once
