@@ -747,7 +747,10 @@ type PlanJobRequest struct {
 	KeepDone bool `protobuf:"varint,2,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
 	// Asks only for `knows_reads` and `used_in_place`. The spec needs no more than
 	// its name and project; older coordinators refuse such a one.
-	ReadsOnly     bool `protobuf:"varint,610,opt,name=reads_only,json=readsOnly,proto3" json:"reads_only,omitempty"`
+	ReadsOnly bool `protobuf:"varint,610,opt,name=reads_only,json=readsOnly,proto3" json:"reads_only,omitempty"`
+	// Asks only for PlanJobResponse.shared_paths about these absolute paths, at
+	// most 64. The spec needs only what chooses its nodes.
+	FindPaths     []string `protobuf:"bytes,783,rep,name=find_paths,json=findPaths,proto3" json:"find_paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -803,6 +806,13 @@ func (x *PlanJobRequest) GetReadsOnly() bool {
 	return false
 }
 
+func (x *PlanJobRequest) GetFindPaths() []string {
+	if x != nil {
+		return x.FindPaths
+	}
+	return nil
+}
+
 // PlanJobResponse counts what a reuse submit of the spec would do, and why.
 type PlanJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -853,6 +863,8 @@ type PlanJobResponse struct {
 	KnowsReads bool `protobuf:"varint,610,opt,name=knows_reads,json=knowsReads,proto3" json:"knows_reads,omitempty"`
 	// With reads_only: the paths for ReadTracking.states.
 	UsedInPlace []string `protobuf:"bytes,611,rep,name=used_in_place,json=usedInPlace,proto3" json:"used_in_place,omitempty"`
+	// The answer to find_paths.
+	SharedPaths *SharedPaths `protobuf:"bytes,783,opt,name=shared_paths,json=sharedPaths,proto3" json:"shared_paths,omitempty"`
 	// With reads_only: an earlier job has NodeCheck.remote.
 	HasNodeFacts bool `protobuf:"varint,740,opt,name=has_node_facts,json=hasNodeFacts,proto3" json:"has_node_facts,omitempty"`
 	// The plan assumes that the nodes are as they were. To have that checked, submit
@@ -1031,6 +1043,13 @@ func (x *PlanJobResponse) GetKnowsReads() bool {
 func (x *PlanJobResponse) GetUsedInPlace() []string {
 	if x != nil {
 		return x.UsedInPlace
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetSharedPaths() *SharedPaths {
+	if x != nil {
+		return x.SharedPaths
 	}
 	return nil
 }
@@ -5793,17 +5812,83 @@ func (x *JournalInfo) GetFileSystem() string {
 	return ""
 }
 
+// What a client needs to know to decide whether it sends large data.
+type SharedPaths struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many ready nodes could get tasks of the job.
+	Nodes uint32 `protobuf:"varint,1,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	// The paths that one of those nodes cannot read.
+	Missing []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	// The coordinators have an object store.
+	HasStore      bool `protobuf:"varint,3,opt,name=has_store,json=hasStore,proto3" json:"has_store,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedPaths) Reset() {
+	*x = SharedPaths{}
+	mi := &file_volley_v1_api_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedPaths) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedPaths) ProtoMessage() {}
+
+func (x *SharedPaths) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedPaths.ProtoReflect.Descriptor instead.
+func (*SharedPaths) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *SharedPaths) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
+func (x *SharedPaths) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *SharedPaths) GetHasStore() bool {
+	if x != nil {
+		return x.HasStore
+	}
+	return false
+}
+
 type FindMissingBlobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Raw SHA-256, 32 bytes each.
-	Digests       [][]byte `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	Digests [][]byte `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	// They are blobs of a Bundle, which the object store may have.
+	OfBundle      bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5815,7 +5900,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5828,7 +5913,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -5836,6 +5921,13 @@ func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
 		return x.Digests
 	}
 	return nil
+}
+
+func (x *FindMissingBlobsRequest) GetOfBundle() bool {
+	if x != nil {
+		return x.OfBundle
+	}
+	return false
 }
 
 type FindMissingBlobsResponse struct {
@@ -5847,7 +5939,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5859,7 +5951,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5872,7 +5964,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -5885,15 +5977,18 @@ func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
 type PutBlobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first message of the stream only.
-	Digest        []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Data   []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// In the first message: it is a blob of a Bundle, and goes to the object store
+	// if the cluster has one.
+	OfBundle      bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5905,7 +6000,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5918,7 +6013,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -5935,6 +6030,13 @@ func (x *PutBlobRequest) GetData() []byte {
 	return nil
 }
 
+func (x *PutBlobRequest) GetOfBundle() bool {
+	if x != nil {
+		return x.OfBundle
+	}
+	return false
+}
+
 type PutBlobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -5943,7 +6045,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5955,7 +6057,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5968,7 +6070,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 type GetBlobRequest struct {
@@ -5982,7 +6084,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6096,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6109,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -6035,7 +6137,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6047,7 +6149,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6060,7 +6162,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -6092,7 +6194,7 @@ type SummarizeTasksRequest struct {
 
 func (x *SummarizeTasksRequest) Reset() {
 	*x = SummarizeTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6206,7 @@ func (x *SummarizeTasksRequest) String() string {
 func (*SummarizeTasksRequest) ProtoMessage() {}
 
 func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6219,7 @@ func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SummarizeTasksRequest) GetJobId() string {
@@ -6163,7 +6265,7 @@ type TaskPick struct {
 
 func (x *TaskPick) Reset() {
 	*x = TaskPick{}
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6277,7 @@ func (x *TaskPick) String() string {
 func (*TaskPick) ProtoMessage() {}
 
 func (x *TaskPick) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6290,7 @@ func (x *TaskPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
 func (*TaskPick) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *TaskPick) GetCategory() TaskCategory {
@@ -6231,7 +6333,7 @@ type SummarizeTasksResponse struct {
 
 func (x *SummarizeTasksResponse) Reset() {
 	*x = SummarizeTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6243,7 +6345,7 @@ func (x *SummarizeTasksResponse) String() string {
 func (*SummarizeTasksResponse) ProtoMessage() {}
 
 func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6256,7 +6358,7 @@ func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
@@ -6284,7 +6386,7 @@ type TaskRange struct {
 
 func (x *TaskRange) Reset() {
 	*x = TaskRange{}
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6296,7 +6398,7 @@ func (x *TaskRange) String() string {
 func (*TaskRange) ProtoMessage() {}
 
 func (x *TaskRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6309,7 +6411,7 @@ func (x *TaskRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
 func (*TaskRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TaskRange) GetFirstIndex() uint64 {
@@ -6337,7 +6439,7 @@ type PickedTasks struct {
 
 func (x *PickedTasks) Reset() {
 	*x = PickedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6349,7 +6451,7 @@ func (x *PickedTasks) String() string {
 func (*PickedTasks) ProtoMessage() {}
 
 func (x *PickedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6362,7 +6464,7 @@ func (x *PickedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
 func (*PickedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PickedTasks) GetTasks() []*Child {
@@ -6386,12 +6488,14 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11SubmitJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12 \n" +
-	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"u\n" +
+	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"\x95\x01\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
 	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\x12\x1e\n" +
 	"\n" +
-	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\"\xb7\x06\n" +
+	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
+	"\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xf3\x06\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6418,7 +6522,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04flow\x18\xdc\x01 \x01(\v2\x1a.volley.v1.GetFlowResponseR\x04flow\x12 \n" +
 	"\vknows_reads\x18\xe2\x04 \x01(\bR\n" +
 	"knowsReads\x12#\n" +
-	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\x12%\n" +
+	"\rused_in_place\x18\xe3\x04 \x03(\tR\vusedInPlace\x12:\n" +
+	"\fshared_paths\x18\x8f\x06 \x01(\v2\x16.volley.v1.SharedPathsR\vsharedPaths\x12%\n" +
 	"\x0ehas_node_facts\x18\xe4\x05 \x01(\bR\fhasNodeFacts\x12+\n" +
 	"\x05probe\x18\xe5\x05 \x01(\v2\x14.volley.v1.NodeProbeR\x05probe\x12\"\n" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\"}\n" +
@@ -6853,14 +6958,20 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05syncs\x18\x03 \x01(\x04R\x05syncs\x12\x1b\n" +
 	"\tlog_bytes\x18\x04 \x01(\x03R\blogBytes\x12\x1f\n" +
 	"\vfile_system\x18\x05 \x01(\tR\n" +
-	"fileSystem\"3\n" +
+	"fileSystem\"Z\n" +
+	"\vSharedPaths\x12\x14\n" +
+	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\x12\x1b\n" +
+	"\thas_store\x18\x03 \x01(\bR\bhasStore\"Q\n" +
 	"\x17FindMissingBlobsRequest\x12\x18\n" +
-	"\adigests\x18\x01 \x03(\fR\adigests\"4\n" +
+	"\adigests\x18\x01 \x03(\fR\adigests\x12\x1c\n" +
+	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\"4\n" +
 	"\x18FindMissingBlobsResponse\x12\x18\n" +
-	"\adigests\x18\x01 \x03(\fR\adigests\"<\n" +
+	"\adigests\x18\x01 \x03(\fR\adigests\"Z\n" +
 	"\x0ePutBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\x11\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1c\n" +
+	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\"\x11\n" +
 	"\x0fPutBlobResponse\"@\n" +
 	"\x0eGetBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x16\n" +
@@ -6997,7 +7108,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -7069,172 +7180,174 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*GetServerInfoResponse)(nil),    // 67: volley.v1.GetServerInfoResponse
 	(*ProcessUsage)(nil),             // 68: volley.v1.ProcessUsage
 	(*JournalInfo)(nil),              // 69: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 70: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 71: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 72: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 73: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 74: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 75: volley.v1.GetBlobResponse
-	(*SummarizeTasksRequest)(nil),    // 76: volley.v1.SummarizeTasksRequest
-	(*TaskPick)(nil),                 // 77: volley.v1.TaskPick
-	(*SummarizeTasksResponse)(nil),   // 78: volley.v1.SummarizeTasksResponse
-	(*TaskRange)(nil),                // 79: volley.v1.TaskRange
-	(*PickedTasks)(nil),              // 80: volley.v1.PickedTasks
-	nil,                              // 81: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 82: volley.v1.JobSpec
-	(*Job)(nil),                      // 83: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 84: volley.v1.GetFlowResponse
-	(*NodeProbe)(nil),                // 85: volley.v1.NodeProbe
-	(*Dependency)(nil),               // 86: volley.v1.Dependency
-	(*Child)(nil),                    // 87: volley.v1.Child
-	(*TaskPlace)(nil),                // 88: volley.v1.TaskPlace
-	(JobState)(0),                    // 89: volley.v1.JobState
-	(*Label)(nil),                    // 90: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 91: volley.v1.LeftFilesQuery
-	(*Turn)(nil),                     // 92: volley.v1.Turn
-	(BlockCause)(0),                  // 93: volley.v1.BlockCause
-	(*Wait)(nil),                     // 94: volley.v1.Wait
-	(*Reads)(nil),                    // 95: volley.v1.Reads
-	(*NodeFact)(nil),                 // 96: volley.v1.NodeFact
-	(*Resources)(nil),                // 97: volley.v1.Resources
-	(*ImageSupport)(nil),             // 98: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 99: volley.v1.Saving
-	(*MetricSeries)(nil),             // 100: volley.v1.MetricSeries
+	(*SharedPaths)(nil),              // 70: volley.v1.SharedPaths
+	(*FindMissingBlobsRequest)(nil),  // 71: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 72: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 73: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 74: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 75: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 76: volley.v1.GetBlobResponse
+	(*SummarizeTasksRequest)(nil),    // 77: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 78: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 79: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 80: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 81: volley.v1.PickedTasks
+	nil,                              // 82: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 83: volley.v1.JobSpec
+	(*Job)(nil),                      // 84: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 85: volley.v1.GetFlowResponse
+	(*NodeProbe)(nil),                // 86: volley.v1.NodeProbe
+	(*Dependency)(nil),               // 87: volley.v1.Dependency
+	(*Child)(nil),                    // 88: volley.v1.Child
+	(*TaskPlace)(nil),                // 89: volley.v1.TaskPlace
+	(JobState)(0),                    // 90: volley.v1.JobState
+	(*Label)(nil),                    // 91: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 92: volley.v1.LeftFilesQuery
+	(*Turn)(nil),                     // 93: volley.v1.Turn
+	(BlockCause)(0),                  // 94: volley.v1.BlockCause
+	(*Wait)(nil),                     // 95: volley.v1.Wait
+	(*Reads)(nil),                    // 96: volley.v1.Reads
+	(*NodeFact)(nil),                 // 97: volley.v1.NodeFact
+	(*Resources)(nil),                // 98: volley.v1.Resources
+	(*ImageSupport)(nil),             // 99: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 100: volley.v1.Saving
+	(*MetricSeries)(nil),             // 101: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	82,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	83,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	82,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	83,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	84,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	83,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	15,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	84,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	85,  // 7: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	86,  // 8: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	18,  // 9: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	81,  // 10: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	83,  // 11: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	87,  // 12: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	82,  // 13: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	86,  // 14: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	20,  // 15: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	19,  // 16: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	88,  // 17: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	89,  // 18: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	90,  // 19: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 20: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	83,  // 21: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	89,  // 22: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	87,  // 23: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	83,  // 24: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,   // 25: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	40,  // 26: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	36,  // 27: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	91,  // 28: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 29: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	38,  // 30: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	39,  // 31: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	39,  // 32: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	39,  // 33: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 34: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 35: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	37,  // 36: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	89,  // 37: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 38: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	44,  // 39: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 40: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	89,  // 41: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 42: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	87,  // 43: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	89,  // 44: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 45: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	51,  // 46: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 47: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	92,  // 48: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	93,  // 49: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 50: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 51: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	94,  // 52: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	95,  // 53: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	96,  // 54: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	4,   // 55: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 56: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 57: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 58: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 59: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	97,  // 60: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	97,  // 61: volley.v1.Node.used:type_name -> volley.v1.Resources
-	90,  // 62: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 63: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 64: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 65: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	98,  // 66: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 67: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 68: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 69: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 70: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 71: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	97,  // 72: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	99,  // 73: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	100, // 74: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 75: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 76: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 77: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	77,  // 78: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 79: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	79,  // 80: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	80,  // 81: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	87,  // 82: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 83: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 84: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 85: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 86: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 87: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	76,  // 88: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 89: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 90: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 91: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 92: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 93: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 94: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 95: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 96: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 97: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 98: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 99: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 100: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 101: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 102: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	70,  // 103: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	72,  // 104: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	74,  // 105: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 106: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 107: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 108: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 109: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	78,  // 110: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 111: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 112: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 113: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 114: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 115: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 116: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 117: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 118: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 119: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 120: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 121: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 122: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 123: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 124: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	71,  // 125: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	73,  // 126: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	75,  // 127: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	106, // [106:128] is the sub-list for method output_type
-	84,  // [84:106] is the sub-list for method input_type
-	84,  // [84:84] is the sub-list for extension type_name
-	84,  // [84:84] is the sub-list for extension extendee
-	0,   // [0:84] is the sub-list for field type_name
+	85,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	70,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
+	86,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	87,  // 9: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	18,  // 10: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	82,  // 11: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	84,  // 12: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	88,  // 13: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	83,  // 14: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	87,  // 15: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	20,  // 16: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	19,  // 17: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	89,  // 18: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	90,  // 19: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	91,  // 20: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 21: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	84,  // 22: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	90,  // 23: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	88,  // 24: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	84,  // 25: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,   // 26: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	40,  // 27: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	36,  // 28: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	92,  // 29: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 30: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	38,  // 31: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	39,  // 32: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	39,  // 33: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	39,  // 34: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 35: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 36: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	37,  // 37: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	90,  // 38: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 39: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	44,  // 40: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 41: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	90,  // 42: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 43: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	88,  // 44: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	90,  // 45: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 46: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	51,  // 47: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 48: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	93,  // 49: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	94,  // 50: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 51: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 52: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	95,  // 53: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	96,  // 54: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	97,  // 55: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	4,   // 56: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 57: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 58: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 59: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 60: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	98,  // 61: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	98,  // 62: volley.v1.Node.used:type_name -> volley.v1.Resources
+	91,  // 63: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 64: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 65: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 66: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	99,  // 67: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 68: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 69: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 70: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 71: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 72: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	98,  // 73: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	100, // 74: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	101, // 75: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 76: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 77: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 78: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	78,  // 79: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 80: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	80,  // 81: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	81,  // 82: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	88,  // 83: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 84: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 85: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 86: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 87: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 88: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	77,  // 89: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 90: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 91: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 92: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 93: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 94: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 95: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 96: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 97: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 98: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 99: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 100: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 101: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 102: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 103: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	71,  // 104: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	73,  // 105: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	75,  // 106: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	10,  // 107: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 108: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 109: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 110: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	79,  // 111: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 112: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 113: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 114: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 115: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 116: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 117: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 118: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 119: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 120: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 121: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 122: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 123: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 124: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 125: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	72,  // 126: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	74,  // 127: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	76,  // 128: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	107, // [107:129] is the sub-list for method output_type
+	85,  // [85:107] is the sub-list for method input_type
+	85,  // [85:85] is the sub-list for extension type_name
+	85,  // [85:85] is the sub-list for extension extendee
+	0,   // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7263,7 +7376,7 @@ func file_volley_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   73,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -829,6 +829,9 @@ type JobSpec struct {
 	// Set by the coordinator, with Metric.over: for each task the next one of its
 	// ScoreGroup, and for the last task of a group the first.
 	NextInScoreGroup []uint32 `protobuf:"varint,520,rep,packed,name=next_in_score_group,json=nextInScoreGroup,proto3" json:"next_in_score_group,omitempty"`
+	// The content of external inputs, see Input.bundle. Not part of the identity
+	// of a point.
+	Bundles []*Bundle `protobuf:"bytes,740,rep,name=bundles,proto3" json:"bundles,omitempty"`
 	// The job is a flow: it has no command, and its tasks are its steps.
 	Flow *Flow `protobuf:"bytes,180,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Set by the coordinator, in the job of a step.
@@ -1213,6 +1216,13 @@ func (x *JobSpec) GetStop() *StopRule {
 func (x *JobSpec) GetNextInScoreGroup() []uint32 {
 	if x != nil {
 		return x.NextInScoreGroup
+	}
+	return nil
+}
+
+func (x *JobSpec) GetBundles() []*Bundle {
+	if x != nil {
+		return x.Bundles
 	}
 	return nil
 }
@@ -3786,7 +3796,10 @@ type DataSet struct {
 	WrittenNumbers bool `protobuf:"varint,20,opt,name=written_numbers,json=writtenNumbers,proto3" json:"written_numbers,omitempty"`
 	// What programs that read the data themselves are told about its columns, as
 	// JSON of at most 1 MiB. Set with Map.typed, and for WebDataset.
-	Schema        string `protobuf:"bytes,12,opt,name=schema,proto3" json:"schema,omitempty"`
+	Schema string `protobuf:"bytes,12,opt,name=schema,proto3" json:"schema,omitempty"`
+	// The files that are read in place, for nodes that do not have them. If tasks
+	// read files beside their records, it has those too.
+	Bundle        *Bundle `protobuf:"bytes,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3910,6 +3923,13 @@ func (x *DataSet) GetSchema() string {
 		return x.Schema
 	}
 	return ""
+}
+
+func (x *DataSet) GetBundle() *Bundle {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
 }
 
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
@@ -5020,7 +5040,10 @@ type Input struct {
 	Role    InputRole `protobuf:"varint,610,opt,name=role,proto3,enum=volley.v1.InputRole" json:"role,omitempty"`
 	// With INPUT_ROLE_EXTRA: records of the map name the file, and their identities
 	// cover it. So it does not count for the other records.
-	OfRecord      bool `protobuf:"varint,611,opt,name=of_record,json=ofRecord,proto3" json:"of_record,omitempty"`
+	OfRecord bool `protobuf:"varint,611,opt,name=of_record,json=ofRecord,proto3" json:"of_record,omitempty"`
+	// With `external`: which of JobSpec.bundles has the content for nodes that do
+	// not see that path, counted from 1. 0: none.
+	Bundle        uint32 `protobuf:"varint,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5146,6 +5169,141 @@ func (x *Input) GetOfRecord() bool {
 	return false
 }
 
+func (x *Input) GetBundle() uint32 {
+	if x != nil {
+		return x.Bundle
+	}
+	return 0
+}
+
+// Files of any size and number, cut into blobs of a few MiB. Needs
+// Hello.knows_format9.
+type Bundle struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The blob that has a BundleIndex, compressed with Zstandard.
+	Index []byte `protobuf:"bytes,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The blobs that the index names, each once.
+	Chunks        [][]byte `protobuf:"bytes,2,rep,name=chunks,proto3" json:"chunks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bundle) Reset() {
+	*x = Bundle{}
+	mi := &file_volley_v1_job_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bundle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bundle) ProtoMessage() {}
+
+func (x *Bundle) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
+func (*Bundle) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Bundle) GetIndex() []byte {
+	if x != nil {
+		return x.Index
+	}
+	return nil
+}
+
+func (x *Bundle) GetChunks() [][]byte {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+// The contents of all files, one after the other, are those of all chunks.
+type BundleIndex struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An absolute path on the submitter's machine.
+	Root []byte `protobuf:"bytes,1,opt,name=root,proto3" json:"root,omitempty"`
+	// Ascending by path.
+	Files  []*BundleIndex_File  `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	Chunks []*BundleIndex_Chunk `protobuf:"bytes,3,rep,name=chunks,proto3" json:"chunks,omitempty"`
+	// Tasks get `root` as a whole, and not only these files in it.
+	WholeFolder   bool `protobuf:"varint,4,opt,name=whole_folder,json=wholeFolder,proto3" json:"whole_folder,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BundleIndex) Reset() {
+	*x = BundleIndex{}
+	mi := &file_volley_v1_job_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BundleIndex) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BundleIndex) ProtoMessage() {}
+
+func (x *BundleIndex) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
+func (*BundleIndex) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *BundleIndex) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *BundleIndex) GetFiles() []*BundleIndex_File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *BundleIndex) GetChunks() []*BundleIndex_Chunk {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+func (x *BundleIndex) GetWholeFolder() bool {
+	if x != nil {
+		return x.WholeFolder
+	}
+	return false
+}
+
 // ProjectLayout says how the inputs of a job without `workdir` form a project.
 // Not part of the identity of a point.
 type ProjectLayout struct {
@@ -5166,7 +5324,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5336,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5349,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -5236,7 +5394,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5406,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5419,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -5426,7 +5584,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5438,7 +5596,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5451,7 +5609,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Job) GetId() string {
@@ -5813,7 +5971,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5825,7 +5983,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5838,7 +5996,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -5907,7 +6065,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +6077,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6090,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -5977,7 +6135,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5989,7 +6147,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6002,7 +6160,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -6043,7 +6201,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6055,7 +6213,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6068,7 +6226,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -6118,7 +6276,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6288,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6301,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -6273,7 +6431,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6285,7 +6443,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6298,7 +6456,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -6436,7 +6594,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6448,7 +6606,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6461,7 +6619,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6632,7 +6790,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6644,7 +6802,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6657,7 +6815,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -6699,7 +6857,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6711,7 +6869,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6724,7 +6882,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -6755,11 +6913,151 @@ func (x *Saving) GetTrouble() StoreTrouble {
 	return StoreTrouble_STORE_TROUBLE_UNSPECIFIED
 }
 
+type BundleIndex_File struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Relative to `root`, with forward slashes.
+	Path       []byte `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Size       int64  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Directory  bool   `protobuf:"varint,3,opt,name=directory,proto3" json:"directory,omitempty"`
+	Executable bool   `protobuf:"varint,4,opt,name=executable,proto3" json:"executable,omitempty"`
+	// The times of the last change of the content and of the inode, in Unix
+	// nanoseconds. 0 for a directory.
+	ModifiedNs    int64 `protobuf:"varint,5,opt,name=modified_ns,json=modifiedNs,proto3" json:"modified_ns,omitempty"`
+	ChangedNs     int64 `protobuf:"varint,6,opt,name=changed_ns,json=changedNs,proto3" json:"changed_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BundleIndex_File) Reset() {
+	*x = BundleIndex_File{}
+	mi := &file_volley_v1_job_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BundleIndex_File) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BundleIndex_File) ProtoMessage() {}
+
+func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
+func (*BundleIndex_File) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44, 0}
+}
+
+func (x *BundleIndex_File) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *BundleIndex_File) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *BundleIndex_File) GetDirectory() bool {
+	if x != nil {
+		return x.Directory
+	}
+	return false
+}
+
+func (x *BundleIndex_File) GetExecutable() bool {
+	if x != nil {
+		return x.Executable
+	}
+	return false
+}
+
+func (x *BundleIndex_File) GetModifiedNs() int64 {
+	if x != nil {
+		return x.ModifiedNs
+	}
+	return 0
+}
+
+func (x *BundleIndex_File) GetChangedNs() int64 {
+	if x != nil {
+		return x.ChangedNs
+	}
+	return 0
+}
+
+type BundleIndex_Chunk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// SHA-256, raw 32 bytes.
+	Digest        []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Size          int64  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BundleIndex_Chunk) Reset() {
+	*x = BundleIndex_Chunk{}
+	mi := &file_volley_v1_job_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BundleIndex_Chunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BundleIndex_Chunk) ProtoMessage() {}
+
+func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
+func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44, 1}
+}
+
+func (x *BundleIndex_Chunk) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *BundleIndex_Chunk) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xbc\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xf0\x12\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -6822,7 +7120,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"provenance\x18< \x01(\v2\x15.volley.v1.ProvenanceB\x04\x80\xd3\x18\bR\n" +
 	"provenance\x12.\n" +
 	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\x124\n" +
-	"\x13next_in_score_group\x18\x88\x04 \x03(\rB\x04\x80\xd3\x18\tR\x10nextInScoreGroup\x12*\n" +
+	"\x13next_in_score_group\x18\x88\x04 \x03(\rB\x04\x80\xd3\x18\tR\x10nextInScoreGroup\x122\n" +
+	"\abundles\x18\xe4\x05 \x03(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\abundles\x12*\n" +
 	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
 	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x120\n" +
 	"\x06firing\x18\xb6\x01 \x01(\v2\x11.volley.v1.FiringB\x04\x80\xd3\x18\bR\x06firing\x120\n" +
@@ -7037,7 +7336,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\acolumns\x18\r \x03(\tB\x04\x80\xd3\x18\tR\acolumns\x12\x1a\n" +
 	"\x05typed\x18\x0e \x01(\bB\x04\x80\xd3\x18\tR\x05typed\x12\x18\n" +
 	"\x04copy\x18\x0f \x01(\bB\x04\x80\xd3\x18\tR\x04copy\x12!\n" +
-	"\tover_list\x18\x10 \x01(\tB\x04\x80\xd3\x18\tR\boverList\"\xa4\x04\n" +
+	"\tover_list\x18\x10 \x01(\tB\x04\x80\xd3\x18\tR\boverList\"\xd6\x04\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -7055,7 +7354,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vshared_path\x18\v \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"sharedPath\x12-\n" +
 	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\x12\x1c\n" +
-	"\x06schema\x18\f \x01(\tB\x04\x80\xd3\x18\tR\x06schema\"M\n" +
+	"\x06schema\x18\f \x01(\tB\x04\x80\xd3\x18\tR\x06schema\x120\n" +
+	"\x06bundle\x18\xe4\x05 \x01(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\x06bundle\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
@@ -7141,7 +7441,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
-	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\x93\x03\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xb2\x03\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -7157,7 +7457,30 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"modifiedMs\x12\x1e\n" +
 	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\x12/\n" +
 	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\x12\"\n" +
-	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\"\x82\x01\n" +
+	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\x12\x1d\n" +
+	"\x06bundle\x18\xe4\x05 \x01(\rB\x04\x80\xd3\x18\tR\x06bundle\"B\n" +
+	"\x06Bundle\x12\x1a\n" +
+	"\x05index\x18\x01 \x01(\fB\x04\x80\xd3\x18\tR\x05index\x12\x1c\n" +
+	"\x06chunks\x18\x02 \x03(\fB\x04\x80\xd3\x18\tR\x06chunks\"\x91\x03\n" +
+	"\vBundleIndex\x12\x12\n" +
+	"\x04root\x18\x01 \x01(\fR\x04root\x121\n" +
+	"\x05files\x18\x02 \x03(\v2\x1b.volley.v1.BundleIndex.FileR\x05files\x124\n" +
+	"\x06chunks\x18\x03 \x03(\v2\x1c.volley.v1.BundleIndex.ChunkR\x06chunks\x12!\n" +
+	"\fwhole_folder\x18\x04 \x01(\bR\vwholeFolder\x1a\xac\x01\n" +
+	"\x04File\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x1c\n" +
+	"\tdirectory\x18\x03 \x01(\bR\tdirectory\x12\x1e\n" +
+	"\n" +
+	"executable\x18\x04 \x01(\bR\n" +
+	"executable\x12\x1f\n" +
+	"\vmodified_ns\x18\x05 \x01(\x03R\n" +
+	"modifiedNs\x12\x1d\n" +
+	"\n" +
+	"changed_ns\x18\x06 \x01(\x03R\tchangedNs\x1a3\n" +
+	"\x05Chunk\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\"\x82\x01\n" +
 	"\rProjectLayout\x12!\n" +
 	"\tstart_dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\bstartDir\x12#\n" +
 	"\n" +
@@ -7424,99 +7747,103 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_volley_v1_job_proto_goTypes = []any{
-	(JobState)(0),            // 0: volley.v1.JobState
-	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
-	(GangEnd)(0),             // 2: volley.v1.GangEnd
-	(Sampler)(0),             // 3: volley.v1.Sampler
-	(Scale)(0),               // 4: volley.v1.Scale
-	(MapFormat)(0),           // 5: volley.v1.MapFormat
-	(OnError)(0),             // 6: volley.v1.OnError
-	(RetryAction)(0),         // 7: volley.v1.RetryAction
-	(DependencyType)(0),      // 8: volley.v1.DependencyType
-	(Goal)(0),                // 9: volley.v1.Goal
-	(StoreTrouble)(0),        // 10: volley.v1.StoreTrouble
-	(*JobSpec)(nil),          // 11: volley.v1.JobSpec
-	(*Flow)(nil),             // 12: volley.v1.Flow
-	(*FlowStep)(nil),         // 13: volley.v1.FlowStep
-	(*StepOf)(nil),           // 14: volley.v1.StepOf
-	(*Origin)(nil),           // 15: volley.v1.Origin
-	(*AwsJob)(nil),           // 16: volley.v1.AwsJob
-	(*Ulimit)(nil),           // 17: volley.v1.Ulimit
-	(*Secret)(nil),           // 18: volley.v1.Secret
-	(*PlaceUse)(nil),         // 19: volley.v1.PlaceUse
-	(*Checkpoint)(nil),       // 20: volley.v1.Checkpoint
-	(*CheckpointSource)(nil), // 21: volley.v1.CheckpointSource
-	(*Placement)(nil),        // 22: volley.v1.Placement
-	(*MultiNode)(nil),        // 23: volley.v1.MultiNode
-	(*SweepPoint)(nil),       // 24: volley.v1.SweepPoint
-	(*NodeGroup)(nil),        // 25: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 26: volley.v1.EnvVar
-	(*Label)(nil),            // 27: volley.v1.Label
-	(*Space)(nil),            // 28: volley.v1.Space
-	(*Sweep)(nil),            // 29: volley.v1.Sweep
-	(*WandbAgent)(nil),       // 30: volley.v1.WandbAgent
-	(*Table)(nil),            // 31: volley.v1.Table
-	(*Value)(nil),            // 32: volley.v1.Value
-	(*Param)(nil),            // 33: volley.v1.Param
-	(*Choices)(nil),          // 34: volley.v1.Choices
-	(*FloatRange)(nil),       // 35: volley.v1.FloatRange
-	(*IntRange)(nil),         // 36: volley.v1.IntRange
-	(*Map)(nil),              // 37: volley.v1.Map
-	(*DataSet)(nil),          // 38: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 39: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 40: volley.v1.EarlierRows
-	(*Shard)(nil),            // 41: volley.v1.Shard
-	(*Resources)(nil),        // 42: volley.v1.Resources
-	(*GpuRequest)(nil),       // 43: volley.v1.GpuRequest
-	(*Retry)(nil),            // 44: volley.v1.Retry
-	(*Deadline)(nil),         // 45: volley.v1.Deadline
-	(*MaxFailures)(nil),      // 46: volley.v1.MaxFailures
-	(*RetryRule)(nil),        // 47: volley.v1.RetryRule
-	(*Dependency)(nil),       // 48: volley.v1.Dependency
-	(*Deferred)(nil),         // 49: volley.v1.Deferred
-	(*DeferredRecords)(nil),  // 50: volley.v1.DeferredRecords
-	(*LateValues)(nil),       // 51: volley.v1.LateValues
-	(*Metric)(nil),           // 52: volley.v1.Metric
-	(*Input)(nil),            // 53: volley.v1.Input
-	(*ProjectLayout)(nil),    // 54: volley.v1.ProjectLayout
-	(*Counts)(nil),           // 55: volley.v1.Counts
-	(*Job)(nil),              // 56: volley.v1.Job
-	(*RecordCounts)(nil),     // 57: volley.v1.RecordCounts
-	(*Money)(nil),            // 58: volley.v1.Money
-	(*Interruptions)(nil),    // 59: volley.v1.Interruptions
-	(*Best)(nil),             // 60: volley.v1.Best
-	(*Attempt)(nil),          // 61: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 62: volley.v1.GpuUsage
-	(*Child)(nil),            // 63: volley.v1.Child
-	(*Saved)(nil),            // 64: volley.v1.Saved
-	(*Saving)(nil),           // 65: volley.v1.Saving
-	(*ResultTable)(nil),      // 66: volley.v1.ResultTable
-	(*Companion)(nil),        // 67: volley.v1.Companion
-	(*JobInputs)(nil),        // 68: volley.v1.JobInputs
-	(*Outputs)(nil),          // 69: volley.v1.Outputs
-	(*LimitUse)(nil),         // 70: volley.v1.LimitUse
-	(*Container)(nil),        // 71: volley.v1.Container
-	(*Tag)(nil),              // 72: volley.v1.Tag
-	(*Provenance)(nil),       // 73: volley.v1.Provenance
-	(*StopRule)(nil),         // 74: volley.v1.StopRule
-	(*Firing)(nil),           // 75: volley.v1.Firing
-	(*Notify)(nil),           // 76: volley.v1.Notify
-	(*NamedJob)(nil),         // 77: volley.v1.NamedJob
-	(*BusinessCalendar)(nil), // 78: volley.v1.BusinessCalendar
-	(*Submitter)(nil),        // 79: volley.v1.Submitter
-	(*Grow)(nil),             // 80: volley.v1.Grow
-	(*NodeProbe)(nil),        // 81: volley.v1.NodeProbe
-	(Score)(0),               // 82: volley.v1.Score
-	(InputRole)(0),           // 83: volley.v1.InputRole
-	(*StageTimes)(nil),       // 84: volley.v1.StageTimes
-	(*ImageWait)(nil),        // 85: volley.v1.ImageWait
-	(*Wait)(nil),             // 86: volley.v1.Wait
-	(*OutputFile)(nil),       // 87: volley.v1.OutputFile
-	(*ScoreGroup)(nil),       // 88: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),        // 89: volley.v1.EarlyStop
-	(*PartRows)(nil),         // 90: volley.v1.PartRows
+	(JobState)(0),             // 0: volley.v1.JobState
+	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
+	(GangEnd)(0),              // 2: volley.v1.GangEnd
+	(Sampler)(0),              // 3: volley.v1.Sampler
+	(Scale)(0),                // 4: volley.v1.Scale
+	(MapFormat)(0),            // 5: volley.v1.MapFormat
+	(OnError)(0),              // 6: volley.v1.OnError
+	(RetryAction)(0),          // 7: volley.v1.RetryAction
+	(DependencyType)(0),       // 8: volley.v1.DependencyType
+	(Goal)(0),                 // 9: volley.v1.Goal
+	(StoreTrouble)(0),         // 10: volley.v1.StoreTrouble
+	(*JobSpec)(nil),           // 11: volley.v1.JobSpec
+	(*Flow)(nil),              // 12: volley.v1.Flow
+	(*FlowStep)(nil),          // 13: volley.v1.FlowStep
+	(*StepOf)(nil),            // 14: volley.v1.StepOf
+	(*Origin)(nil),            // 15: volley.v1.Origin
+	(*AwsJob)(nil),            // 16: volley.v1.AwsJob
+	(*Ulimit)(nil),            // 17: volley.v1.Ulimit
+	(*Secret)(nil),            // 18: volley.v1.Secret
+	(*PlaceUse)(nil),          // 19: volley.v1.PlaceUse
+	(*Checkpoint)(nil),        // 20: volley.v1.Checkpoint
+	(*CheckpointSource)(nil),  // 21: volley.v1.CheckpointSource
+	(*Placement)(nil),         // 22: volley.v1.Placement
+	(*MultiNode)(nil),         // 23: volley.v1.MultiNode
+	(*SweepPoint)(nil),        // 24: volley.v1.SweepPoint
+	(*NodeGroup)(nil),         // 25: volley.v1.NodeGroup
+	(*EnvVar)(nil),            // 26: volley.v1.EnvVar
+	(*Label)(nil),             // 27: volley.v1.Label
+	(*Space)(nil),             // 28: volley.v1.Space
+	(*Sweep)(nil),             // 29: volley.v1.Sweep
+	(*WandbAgent)(nil),        // 30: volley.v1.WandbAgent
+	(*Table)(nil),             // 31: volley.v1.Table
+	(*Value)(nil),             // 32: volley.v1.Value
+	(*Param)(nil),             // 33: volley.v1.Param
+	(*Choices)(nil),           // 34: volley.v1.Choices
+	(*FloatRange)(nil),        // 35: volley.v1.FloatRange
+	(*IntRange)(nil),          // 36: volley.v1.IntRange
+	(*Map)(nil),               // 37: volley.v1.Map
+	(*DataSet)(nil),           // 38: volley.v1.DataSet
+	(*IdentityPiece)(nil),     // 39: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 40: volley.v1.EarlierRows
+	(*Shard)(nil),             // 41: volley.v1.Shard
+	(*Resources)(nil),         // 42: volley.v1.Resources
+	(*GpuRequest)(nil),        // 43: volley.v1.GpuRequest
+	(*Retry)(nil),             // 44: volley.v1.Retry
+	(*Deadline)(nil),          // 45: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 46: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 47: volley.v1.RetryRule
+	(*Dependency)(nil),        // 48: volley.v1.Dependency
+	(*Deferred)(nil),          // 49: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 50: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 51: volley.v1.LateValues
+	(*Metric)(nil),            // 52: volley.v1.Metric
+	(*Input)(nil),             // 53: volley.v1.Input
+	(*Bundle)(nil),            // 54: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 55: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 56: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 57: volley.v1.Counts
+	(*Job)(nil),               // 58: volley.v1.Job
+	(*RecordCounts)(nil),      // 59: volley.v1.RecordCounts
+	(*Money)(nil),             // 60: volley.v1.Money
+	(*Interruptions)(nil),     // 61: volley.v1.Interruptions
+	(*Best)(nil),              // 62: volley.v1.Best
+	(*Attempt)(nil),           // 63: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 64: volley.v1.GpuUsage
+	(*Child)(nil),             // 65: volley.v1.Child
+	(*Saved)(nil),             // 66: volley.v1.Saved
+	(*Saving)(nil),            // 67: volley.v1.Saving
+	(*BundleIndex_File)(nil),  // 68: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 69: volley.v1.BundleIndex.Chunk
+	(*ResultTable)(nil),       // 70: volley.v1.ResultTable
+	(*Companion)(nil),         // 71: volley.v1.Companion
+	(*JobInputs)(nil),         // 72: volley.v1.JobInputs
+	(*Outputs)(nil),           // 73: volley.v1.Outputs
+	(*LimitUse)(nil),          // 74: volley.v1.LimitUse
+	(*Container)(nil),         // 75: volley.v1.Container
+	(*Tag)(nil),               // 76: volley.v1.Tag
+	(*Provenance)(nil),        // 77: volley.v1.Provenance
+	(*StopRule)(nil),          // 78: volley.v1.StopRule
+	(*Firing)(nil),            // 79: volley.v1.Firing
+	(*Notify)(nil),            // 80: volley.v1.Notify
+	(*NamedJob)(nil),          // 81: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 82: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 83: volley.v1.Submitter
+	(*Grow)(nil),              // 84: volley.v1.Grow
+	(*NodeProbe)(nil),         // 85: volley.v1.NodeProbe
+	(Score)(0),                // 86: volley.v1.Score
+	(InputRole)(0),            // 87: volley.v1.InputRole
+	(*StageTimes)(nil),        // 88: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 89: volley.v1.ImageWait
+	(*Wait)(nil),              // 90: volley.v1.Wait
+	(*OutputFile)(nil),        // 91: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 92: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),         // 93: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 94: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7527,107 +7854,111 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	48,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	49,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
 	52,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	66,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	67,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	54,  // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	70,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	71,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	56,  // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
 	53,  // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	68,  // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	69,  // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	72,  // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	73,  // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	27,  // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22,  // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23,  // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24,  // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
 	45,  // 18: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	70,  // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	74,  // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	20,  // 20: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	18,  // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19,  // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	71,  // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	75,  // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
 	15,  // 24: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	72,  // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	76,  // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	16,  // 26: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	73,  // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	74,  // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	12,  // 29: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 30: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	75,  // 31: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	76,  // 32: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	77,  // 33: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 34: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	78,  // 35: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	79,  // 36: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 37: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27,  // 38: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27,  // 39: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 40: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 41: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27,  // 42: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 43: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 44: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 45: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29,  // 46: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26,  // 47: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	42,  // 48: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29,  // 49: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	37,  // 50: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 51: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	33,  // 52: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	31,  // 53: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	30,  // 54: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 55: volley.v1.Table.cells:type_name -> volley.v1.Value
-	34,  // 56: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	35,  // 57: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	36,  // 58: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	32,  // 59: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 60: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 61: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 62: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	41,  // 63: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	38,  // 64: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 65: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	80,  // 66: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	39,  // 67: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	39,  // 68: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	40,  // 69: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	43,  // 70: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	47,  // 71: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 72: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 73: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	50,  // 74: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	81,  // 75: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 76: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	51,  // 77: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 78: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 79: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	82,  // 80: volley.v1.Metric.score:type_name -> volley.v1.Score
-	83,  // 81: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	0,   // 82: volley.v1.Job.state:type_name -> volley.v1.JobState
-	55,  // 83: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27,  // 84: volley.v1.Job.labels:type_name -> volley.v1.Label
-	60,  // 85: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 86: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	84,  // 87: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	59,  // 88: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	58,  // 89: volley.v1.Job.cost:type_name -> volley.v1.Money
-	57,  // 90: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	85,  // 91: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	72,  // 92: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	86,  // 93: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	62,  // 94: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 95: volley.v1.Child.state:type_name -> volley.v1.JobState
-	61,  // 96: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	87,  // 97: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	88,  // 98: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	65,  // 99: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	64,  // 100: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	89,  // 101: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	90,  // 102: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 103: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	104, // [104:104] is the sub-list for method output_type
-	104, // [104:104] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	77,  // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	78,  // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	54,  // 29: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 30: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 31: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	79,  // 32: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	80,  // 33: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	81,  // 34: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 35: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	82,  // 36: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	83,  // 37: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 38: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27,  // 39: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27,  // 40: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 41: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 42: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27,  // 43: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 44: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 45: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 46: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29,  // 47: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26,  // 48: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	42,  // 49: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29,  // 50: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	37,  // 51: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 52: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	33,  // 53: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	31,  // 54: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	30,  // 55: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 56: volley.v1.Table.cells:type_name -> volley.v1.Value
+	34,  // 57: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	35,  // 58: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	36,  // 59: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	32,  // 60: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 61: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 62: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 63: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	41,  // 64: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	38,  // 65: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 66: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	84,  // 67: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	39,  // 68: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	39,  // 69: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	40,  // 70: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	54,  // 71: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	43,  // 72: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	47,  // 73: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 74: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 75: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	50,  // 76: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	85,  // 77: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 78: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	51,  // 79: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 80: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 81: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	86,  // 82: volley.v1.Metric.score:type_name -> volley.v1.Score
+	87,  // 83: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	68,  // 84: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	69,  // 85: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 86: volley.v1.Job.state:type_name -> volley.v1.JobState
+	57,  // 87: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 88: volley.v1.Job.labels:type_name -> volley.v1.Label
+	62,  // 89: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 90: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	88,  // 91: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	61,  // 92: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	60,  // 93: volley.v1.Job.cost:type_name -> volley.v1.Money
+	59,  // 94: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	89,  // 95: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	76,  // 96: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	90,  // 97: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	64,  // 98: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 99: volley.v1.Child.state:type_name -> volley.v1.JobState
+	63,  // 100: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	91,  // 101: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	92,  // 102: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	67,  // 103: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	66,  // 104: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	93,  // 105: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	94,  // 106: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 107: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	108, // [108:108] is the sub-list for method output_type
+	108, // [108:108] is the sub-list for method input_type
+	108, // [108:108] is the sub-list for extension type_name
+	108, // [108:108] is the sub-list for extension extendee
+	0,   // [0:108] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7676,17 +8007,17 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_TargetMs)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[50].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[51].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[52].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   55,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
