@@ -85,6 +85,9 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 			b = appendField(b, group)
 		}
 	}
+	if e := spec.GetEnvironment(); e.GetChosen() {
+		b = appendField(append(b, 'E'), EnvironmentIdentity(e).String())
+	}
 	if c := spec.GetContainer(); c != nil {
 		b = appendContainer(append(b, 'o'), c)
 	}

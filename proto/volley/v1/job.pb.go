@@ -810,6 +810,8 @@ type JobSpec struct {
 	BaseEnv []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
 	// Tasks run in an image. Unset: with the files of their node.
 	Container *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
+	// Not with `container`. Unset: no node builds a Python environment.
+	Environment *Environment `protobuf:"bytes,730,opt,name=environment,proto3" json:"environment,omitempty"`
 	// The group whose share and quota the job uses, and whose members may read
 	// it. Empty in a submit: the submitter's first group, if there is one. Not
 	// part of the identity of a point.
@@ -1167,6 +1169,13 @@ func (x *JobSpec) GetBaseEnv() []string {
 func (x *JobSpec) GetContainer() *Container {
 	if x != nil {
 		return x.Container
+	}
+	return nil
+}
+
+func (x *JobSpec) GetEnvironment() *Environment {
+	if x != nil {
+		return x.Environment
 	}
 	return nil
 }
@@ -7057,7 +7066,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xf0\x12\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xb1\x13\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -7111,7 +7120,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06opened\x18\x1f \x03(\tR\x06opened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
 	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
-	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12\x1a\n" +
+	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12?\n" +
+	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12\x1a\n" +
 	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12/\n" +
 	"\x06origin\x18% \x01(\v2\x11.volley.v1.OriginB\x04\x80\xd3\x18\aR\x06origin\x12(\n" +
 	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
@@ -7825,25 +7835,26 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Outputs)(nil),           // 73: volley.v1.Outputs
 	(*LimitUse)(nil),          // 74: volley.v1.LimitUse
 	(*Container)(nil),         // 75: volley.v1.Container
-	(*Tag)(nil),               // 76: volley.v1.Tag
-	(*Provenance)(nil),        // 77: volley.v1.Provenance
-	(*StopRule)(nil),          // 78: volley.v1.StopRule
-	(*Firing)(nil),            // 79: volley.v1.Firing
-	(*Notify)(nil),            // 80: volley.v1.Notify
-	(*NamedJob)(nil),          // 81: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 82: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 83: volley.v1.Submitter
-	(*Grow)(nil),              // 84: volley.v1.Grow
-	(*NodeProbe)(nil),         // 85: volley.v1.NodeProbe
-	(Score)(0),                // 86: volley.v1.Score
-	(InputRole)(0),            // 87: volley.v1.InputRole
-	(*StageTimes)(nil),        // 88: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 89: volley.v1.ImageWait
-	(*Wait)(nil),              // 90: volley.v1.Wait
-	(*OutputFile)(nil),        // 91: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 92: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),         // 93: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 94: volley.v1.PartRows
+	(*Environment)(nil),       // 76: volley.v1.Environment
+	(*Tag)(nil),               // 77: volley.v1.Tag
+	(*Provenance)(nil),        // 78: volley.v1.Provenance
+	(*StopRule)(nil),          // 79: volley.v1.StopRule
+	(*Firing)(nil),            // 80: volley.v1.Firing
+	(*Notify)(nil),            // 81: volley.v1.Notify
+	(*NamedJob)(nil),          // 82: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 83: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 84: volley.v1.Submitter
+	(*Grow)(nil),              // 85: volley.v1.Grow
+	(*NodeProbe)(nil),         // 86: volley.v1.NodeProbe
+	(Score)(0),                // 87: volley.v1.Score
+	(InputRole)(0),            // 88: volley.v1.InputRole
+	(*StageTimes)(nil),        // 89: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 90: volley.v1.ImageWait
+	(*Wait)(nil),              // 91: volley.v1.Wait
+	(*OutputFile)(nil),        // 92: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 93: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),         // 94: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 95: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7870,95 +7881,96 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	18,  // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19,  // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
 	75,  // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	15,  // 24: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	76,  // 25: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 26: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	77,  // 27: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	78,  // 28: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	54,  // 29: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 30: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 31: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	79,  // 32: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	80,  // 33: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	81,  // 34: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 35: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	82,  // 36: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	83,  // 37: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 38: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27,  // 39: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27,  // 40: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 41: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 42: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27,  // 43: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 44: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 45: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 46: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29,  // 47: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26,  // 48: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	42,  // 49: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29,  // 50: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	37,  // 51: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 52: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	33,  // 53: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	31,  // 54: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	30,  // 55: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 56: volley.v1.Table.cells:type_name -> volley.v1.Value
-	34,  // 57: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	35,  // 58: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	36,  // 59: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	32,  // 60: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 61: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 62: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 63: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	41,  // 64: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	38,  // 65: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 66: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	84,  // 67: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	39,  // 68: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	39,  // 69: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	40,  // 70: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	54,  // 71: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	43,  // 72: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	47,  // 73: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 74: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 75: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	50,  // 76: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	85,  // 77: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 78: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	51,  // 79: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 80: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 81: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	86,  // 82: volley.v1.Metric.score:type_name -> volley.v1.Score
-	87,  // 83: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	68,  // 84: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	69,  // 85: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 86: volley.v1.Job.state:type_name -> volley.v1.JobState
-	57,  // 87: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27,  // 88: volley.v1.Job.labels:type_name -> volley.v1.Label
-	62,  // 89: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 90: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	88,  // 91: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	61,  // 92: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	60,  // 93: volley.v1.Job.cost:type_name -> volley.v1.Money
-	59,  // 94: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	89,  // 95: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	76,  // 96: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	90,  // 97: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	64,  // 98: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 99: volley.v1.Child.state:type_name -> volley.v1.JobState
-	63,  // 100: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	91,  // 101: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	92,  // 102: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	67,  // 103: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	66,  // 104: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	93,  // 105: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	94,  // 106: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 107: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	108, // [108:108] is the sub-list for method output_type
-	108, // [108:108] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	76,  // 24: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	15,  // 25: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	77,  // 26: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 27: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	78,  // 28: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	79,  // 29: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	54,  // 30: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 31: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 32: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	80,  // 33: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	81,  // 34: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	82,  // 35: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 36: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	83,  // 37: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	84,  // 38: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 39: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27,  // 40: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27,  // 41: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 42: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 43: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27,  // 44: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 45: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 46: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 47: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29,  // 48: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26,  // 49: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	42,  // 50: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29,  // 51: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	37,  // 52: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 53: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	33,  // 54: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	31,  // 55: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	30,  // 56: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 57: volley.v1.Table.cells:type_name -> volley.v1.Value
+	34,  // 58: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	35,  // 59: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	36,  // 60: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	32,  // 61: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 62: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 63: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 64: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	41,  // 65: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	38,  // 66: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 67: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	85,  // 68: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	39,  // 69: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	39,  // 70: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	40,  // 71: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	54,  // 72: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	43,  // 73: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	47,  // 74: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 75: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 76: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	50,  // 77: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	86,  // 78: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 79: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	51,  // 80: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 81: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 82: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	87,  // 83: volley.v1.Metric.score:type_name -> volley.v1.Score
+	88,  // 84: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	68,  // 85: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	69,  // 86: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 87: volley.v1.Job.state:type_name -> volley.v1.JobState
+	57,  // 88: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 89: volley.v1.Job.labels:type_name -> volley.v1.Label
+	62,  // 90: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 91: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	89,  // 92: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	61,  // 93: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	60,  // 94: volley.v1.Job.cost:type_name -> volley.v1.Money
+	59,  // 95: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	90,  // 96: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	77,  // 97: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	91,  // 98: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	64,  // 99: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 100: volley.v1.Child.state:type_name -> volley.v1.JobState
+	63,  // 101: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	92,  // 102: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	93,  // 103: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	67,  // 104: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	66,  // 105: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	94,  // 106: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	95,  // 107: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 108: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	109, // [109:109] is the sub-list for method output_type
+	109, // [109:109] is the sub-list for method input_type
+	109, // [109:109] is the sub-list for extension type_name
+	109, // [109:109] is the sub-list for extension extendee
+	0,   // [0:109] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7968,6 +7980,7 @@ func file_volley_v1_job_proto_init() {
 	}
 	file_volley_v1_calendar_proto_init()
 	file_volley_v1_companion_proto_init()
+	file_volley_v1_environment_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
