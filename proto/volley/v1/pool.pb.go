@@ -169,7 +169,10 @@ type PoolInfo struct {
 	CostLastDay float64 `protobuf:"fixed64,12,opt,name=cost_last_day,json=costLastDay,proto3" json:"cost_last_day,omitempty"`
 	MachineMs   int64   `protobuf:"varint,13,opt,name=machine_ms,json=machineMs,proto3" json:"machine_ms,omitempty"`
 	// Why it launches nothing until ResumePool. Empty: it is not paused.
-	PausedReason  string `protobuf:"bytes,14,opt,name=paused_reason,json=pausedReason,proto3" json:"paused_reason,omitempty"`
+	PausedReason string `protobuf:"bytes,14,opt,name=paused_reason,json=pausedReason,proto3" json:"paused_reason,omitempty"`
+	// The SSH hosts that could not be used when they were last asked, each as
+	// "HOST: ERROR".
+	HostErrors    []string `protobuf:"bytes,785,rep,name=host_errors,json=hostErrors,proto3" json:"host_errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +303,13 @@ func (x *PoolInfo) GetPausedReason() string {
 		return x.PausedReason
 	}
 	return ""
+}
+
+func (x *PoolInfo) GetHostErrors() []string {
+	if x != nil {
+		return x.HostErrors
+	}
+	return nil
 }
 
 type PutPoolRequest struct {
@@ -863,7 +873,7 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\ascaling\x18\n" +
 	" \x01(\v2\x12.volley.v1.ScalingB\x04\x80\xd3\x18\bR\ascalingB\x10\n" +
 	"\x0e_max_cpu_milliB\x10\n" +
-	"\x0e_max_gpu_milli\"\xc4\x03\n" +
+	"\x0e_max_gpu_milli\"\xe6\x03\n" +
 	"\bPoolInfo\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12\x1e\n" +
 	"\n" +
@@ -882,7 +892,9 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\rcost_last_day\x18\f \x01(\x01R\vcostLastDay\x12\x1d\n" +
 	"\n" +
 	"machine_ms\x18\r \x01(\x03R\tmachineMs\x12#\n" +
-	"\rpaused_reason\x18\x0e \x01(\tR\fpausedReason\"\x82\x01\n" +
+	"\rpaused_reason\x18\x0e \x01(\tR\fpausedReason\x12 \n" +
+	"\vhost_errors\x18\x91\x06 \x03(\tR\n" +
+	"hostErrors\"\x82\x01\n" +
 	"\x0ePutPoolRequest\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +

@@ -222,7 +222,10 @@ type ConnectRequest struct {
 	// if there are some, and when they change.
 	Waits *TaskWaits `protobuf:"bytes,510,opt,name=waits,proto3" json:"waits,omitempty"`
 	// Leases whose waiting tasks lend their CPUs, or no longer do.
-	CpuLoans      []*CpuLoan `protobuf:"bytes,511,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
+	CpuLoans []*CpuLoan `protobuf:"bytes,511,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
+	// Changes since the Hello, after which no device has any. Sent only with
+	// Welcome.heeds_foreign_use.
+	ForeignUses   []*ForeignUse `protobuf:"bytes,785,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +410,13 @@ func (x *ConnectRequest) GetWaits() *TaskWaits {
 func (x *ConnectRequest) GetCpuLoans() []*CpuLoan {
 	if x != nil {
 		return x.CpuLoans
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetForeignUses() []*ForeignUse {
+	if x != nil {
+		return x.ForeignUses
 	}
 	return nil
 }
@@ -809,6 +819,69 @@ func (x *Device) GetMultiprocessors() uint32 {
 	return 0
 }
 
+// ForeignUse is what others than the worker's tasks hold of a device.
+type ForeignUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Uuid  string                 `protobuf:"bytes,1,opt,name=uuid,proto3" json:"uuid,omitempty"`
+	// All of its memory if another worker has locked it. 0: nothing that matters.
+	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// For users: "process 4242 of ann holds 22 GiB".
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForeignUse) Reset() {
+	*x = ForeignUse{}
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForeignUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForeignUse) ProtoMessage() {}
+
+func (x *ForeignUse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForeignUse.ProtoReflect.Descriptor instead.
+func (*ForeignUse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ForeignUse) GetUuid() string {
+	if x != nil {
+		return x.Uuid
+	}
+	return ""
+}
+
+func (x *ForeignUse) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *ForeignUse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // DeviceEvent reports a change or an error of a device.
 type DeviceEvent struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -826,7 +899,7 @@ type DeviceEvent struct {
 
 func (x *DeviceEvent) Reset() {
 	*x = DeviceEvent{}
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +911,7 @@ func (x *DeviceEvent) String() string {
 func (*DeviceEvent) ProtoMessage() {}
 
 func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +924,7 @@ func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceEvent.ProtoReflect.Descriptor instead.
 func (*DeviceEvent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeviceEvent) GetUuid() string {
@@ -918,7 +991,7 @@ type DeviceSamples struct {
 
 func (x *DeviceSamples) Reset() {
 	*x = DeviceSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1003,7 @@ func (x *DeviceSamples) String() string {
 func (*DeviceSamples) ProtoMessage() {}
 
 func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1016,7 @@ func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSamples.ProtoReflect.Descriptor instead.
 func (*DeviceSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeviceSamples) GetPositions() []uint32 {
@@ -1043,7 +1116,7 @@ type IdleTask struct {
 
 func (x *IdleTask) Reset() {
 	*x = IdleTask{}
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1128,7 @@ func (x *IdleTask) String() string {
 func (*IdleTask) ProtoMessage() {}
 
 func (x *IdleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1141,7 @@ func (x *IdleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdleTask.ProtoReflect.Descriptor instead.
 func (*IdleTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *IdleTask) GetLeaseId() uint64 {
@@ -1128,7 +1201,7 @@ type TaskSamples struct {
 
 func (x *TaskSamples) Reset() {
 	*x = TaskSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1213,7 @@ func (x *TaskSamples) String() string {
 func (*TaskSamples) ProtoMessage() {}
 
 func (x *TaskSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1226,7 @@ func (x *TaskSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSamples.ProtoReflect.Descriptor instead.
 func (*TaskSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TaskSamples) GetLeaseId() []uint64 {
@@ -1254,7 +1327,7 @@ type InterimResult struct {
 
 func (x *InterimResult) Reset() {
 	*x = InterimResult{}
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1339,7 @@ func (x *InterimResult) String() string {
 func (*InterimResult) ProtoMessage() {}
 
 func (x *InterimResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1352,7 @@ func (x *InterimResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterimResult.ProtoReflect.Descriptor instead.
 func (*InterimResult) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *InterimResult) GetOutput() string {
@@ -1312,7 +1385,7 @@ type GangReady struct {
 
 func (x *GangReady) Reset() {
 	*x = GangReady{}
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1397,7 @@ func (x *GangReady) String() string {
 func (*GangReady) ProtoMessage() {}
 
 func (x *GangReady) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1410,7 @@ func (x *GangReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangReady.ProtoReflect.Descriptor instead.
 func (*GangReady) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GangReady) GetLeaseId() uint64 {
@@ -1431,7 +1504,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1516,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1529,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Hello) GetNodeId() string {
@@ -1657,7 +1730,7 @@ type HeldLease struct {
 
 func (x *HeldLease) Reset() {
 	*x = HeldLease{}
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1742,7 @@ func (x *HeldLease) String() string {
 func (*HeldLease) ProtoMessage() {}
 
 func (x *HeldLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1755,7 @@ func (x *HeldLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLease.ProtoReflect.Descriptor instead.
 func (*HeldLease) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeldLease) GetLeaseId() uint64 {
@@ -1726,7 +1799,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1811,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1824,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Report) GetSeq() uint64 {
@@ -1856,7 +1929,7 @@ type LeaseReport struct {
 
 func (x *LeaseReport) Reset() {
 	*x = LeaseReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1941,7 @@ func (x *LeaseReport) String() string {
 func (*LeaseReport) ProtoMessage() {}
 
 func (x *LeaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1954,7 @@ func (x *LeaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReport.ProtoReflect.Descriptor instead.
 func (*LeaseReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaseReport) GetLeaseId() uint64 {
@@ -2149,7 +2222,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2234,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2247,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2270,7 +2343,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2355,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2368,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2464,7 +2537,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2549,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2562,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2512,7 +2585,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2597,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2610,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2565,7 +2638,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2650,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2663,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2626,7 +2699,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2711,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2724,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2703,7 +2776,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2788,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2801,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -2769,7 +2842,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2854,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2867,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -2814,7 +2887,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +2899,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +2912,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -2863,7 +2936,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2948,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2961,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -2937,7 +3010,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3022,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3035,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3031,7 +3104,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3116,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3129,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3106,7 +3179,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3191,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3204,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3164,7 +3237,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3249,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3262,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3225,13 +3298,16 @@ type Welcome struct {
 	// the worker starts no task until the coordinator has answered again. 0:
 	// lease_ttl_ms.
 	EarliestLossMs int64 `protobuf:"varint,3,opt,name=earliest_loss_ms,json=earliestLossMs,proto3" json:"earliest_loss_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The coordinator takes tasks back from devices that have no room for them
+	// beside their ForeignUse, so the worker need not start them.
+	HeedsForeignUse bool `protobuf:"varint,785,opt,name=heeds_foreign_use,json=heedsForeignUse,proto3" json:"heeds_foreign_use,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3243,7 +3319,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3256,7 +3332,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3280,6 +3356,13 @@ func (x *Welcome) GetEarliestLossMs() int64 {
 	return 0
 }
 
+func (x *Welcome) GetHeedsForeignUse() bool {
+	if x != nil {
+		return x.HeedsForeignUse
+	}
+	return false
+}
+
 // WorkerJob is a job's spec, sent to a worker before its first grant.
 type WorkerJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3296,7 +3379,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3308,7 +3391,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3321,7 +3404,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3408,7 +3491,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3503,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3516,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3555,7 +3638,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3650,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3663,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3616,7 +3699,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3711,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3724,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -3736,7 +3819,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3831,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3844,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -3914,7 +3997,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3926,7 +4009,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3939,7 +4022,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -3991,7 +4074,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4086,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4099,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4051,7 +4134,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xd5\a\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\x90\b\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4077,7 +4160,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
 	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\x12+\n" +
 	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x120\n" +
-	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\"\x1d\n" +
+	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\x129\n" +
+	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUses\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -4111,7 +4195,12 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06health\x18\t \x01(\x0e2\x17.volley.v1.DeviceHealthR\x06health\x12#\n" +
 	"\rhealth_reason\x18\n" +
 	" \x01(\tR\fhealthReason\x12(\n" +
-	"\x0fmultiprocessors\x18\v \x01(\rR\x0fmultiprocessors\"\x91\x01\n" +
+	"\x0fmultiprocessors\x18\v \x01(\rR\x0fmultiprocessors\"m\n" +
+	"\n" +
+	"ForeignUse\x12\x18\n" +
+	"\x04uuid\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04uuid\x12'\n" +
+	"\fmemory_bytes\x18\x02 \x01(\x03B\x04\x80\xd3\x18\tR\vmemoryBytes\x12\x1c\n" +
+	"\x06reason\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06reason\"\x91\x01\n" +
 	"\vDeviceEvent\x12\x12\n" +
 	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12/\n" +
 	"\x06health\x18\x02 \x01(\x0e2\x17.volley.v1.DeviceHealthR\x06health\x12\x10\n" +
@@ -4333,13 +4422,14 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x0eGossipSettings\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\tR\amembers\"t\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"\xa1\x01\n" +
 	"\aWelcome\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
 	"\flease_ttl_ms\x18\x02 \x01(\x03R\n" +
 	"leaseTtlMs\x12(\n" +
-	"\x10earliest_loss_ms\x18\x03 \x01(\x03R\x0eearliestLossMs\"\xa2\x01\n" +
+	"\x10earliest_loss_ms\x18\x03 \x01(\x03R\x0eearliestLossMs\x12+\n" +
+	"\x11heeds_foreign_use\x18\x91\x06 \x01(\bR\x0fheedsForeignUse\"\xa2\x01\n" +
 	"\tWorkerJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x15\n" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
@@ -4449,7 +4539,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
 	(Outcome)(0),             // 1: volley.v1.Outcome
@@ -4459,138 +4549,140 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*LeaseUse)(nil),         // 5: volley.v1.LeaseUse
 	(*CpuLoan)(nil),          // 6: volley.v1.CpuLoan
 	(*Device)(nil),           // 7: volley.v1.Device
-	(*DeviceEvent)(nil),      // 8: volley.v1.DeviceEvent
-	(*DeviceSamples)(nil),    // 9: volley.v1.DeviceSamples
-	(*IdleTask)(nil),         // 10: volley.v1.IdleTask
-	(*TaskSamples)(nil),      // 11: volley.v1.TaskSamples
-	(*InterimResult)(nil),    // 12: volley.v1.InterimResult
-	(*GangReady)(nil),        // 13: volley.v1.GangReady
-	(*Hello)(nil),            // 14: volley.v1.Hello
-	(*HeldLease)(nil),        // 15: volley.v1.HeldLease
-	(*Report)(nil),           // 16: volley.v1.Report
-	(*LeaseReport)(nil),      // 17: volley.v1.LeaseReport
-	(*RecordReport)(nil),     // 18: volley.v1.RecordReport
-	(*ConnectResponse)(nil),  // 19: volley.v1.ConnectResponse
-	(*Preemption)(nil),       // 20: volley.v1.Preemption
-	(*Revocations)(nil),      // 21: volley.v1.Revocations
-	(*RevokedName)(nil),      // 22: volley.v1.RevokedName
-	(*GangStart)(nil),        // 23: volley.v1.GangStart
-	(*GangNode)(nil),         // 24: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 25: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 26: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 27: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 28: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 29: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 30: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 31: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 32: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 33: volley.v1.WorkerJob
-	(*Grant)(nil),            // 34: volley.v1.Grant
-	(*Gang)(nil),             // 35: volley.v1.Gang
-	(*Revoke)(nil),           // 36: volley.v1.Revoke
-	(*LogRequest)(nil),       // 37: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 38: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 39: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 40: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 41: volley.v1.DiskShortage
-	(*NodeImages)(nil),       // 42: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),    // 43: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),        // 44: volley.v1.TaskWaits
-	(*Resources)(nil),        // 45: volley.v1.Resources
-	(*Label)(nil),            // 46: volley.v1.Label
-	(*ImageSupport)(nil),     // 47: volley.v1.ImageSupport
-	(*NodeLogin)(nil),        // 48: volley.v1.NodeLogin
-	(*PostponedTasks)(nil),   // 49: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 50: volley.v1.Reads
-	(*StageTimes)(nil),       // 51: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 52: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 53: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 54: volley.v1.ImagePull
-	(*Pauses)(nil),           // 55: volley.v1.Pauses
-	(*EnvVar)(nil),           // 56: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 57: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 58: volley.v1.AddedRecord
-	(LogStream)(0),           // 59: volley.v1.LogStream
-	(*LogQuery)(nil),         // 60: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 61: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),   // 62: volley.v1.LeftFilesQuery
+	(*ForeignUse)(nil),       // 8: volley.v1.ForeignUse
+	(*DeviceEvent)(nil),      // 9: volley.v1.DeviceEvent
+	(*DeviceSamples)(nil),    // 10: volley.v1.DeviceSamples
+	(*IdleTask)(nil),         // 11: volley.v1.IdleTask
+	(*TaskSamples)(nil),      // 12: volley.v1.TaskSamples
+	(*InterimResult)(nil),    // 13: volley.v1.InterimResult
+	(*GangReady)(nil),        // 14: volley.v1.GangReady
+	(*Hello)(nil),            // 15: volley.v1.Hello
+	(*HeldLease)(nil),        // 16: volley.v1.HeldLease
+	(*Report)(nil),           // 17: volley.v1.Report
+	(*LeaseReport)(nil),      // 18: volley.v1.LeaseReport
+	(*RecordReport)(nil),     // 19: volley.v1.RecordReport
+	(*ConnectResponse)(nil),  // 20: volley.v1.ConnectResponse
+	(*Preemption)(nil),       // 21: volley.v1.Preemption
+	(*Revocations)(nil),      // 22: volley.v1.Revocations
+	(*RevokedName)(nil),      // 23: volley.v1.RevokedName
+	(*GangStart)(nil),        // 24: volley.v1.GangStart
+	(*GangNode)(nil),         // 25: volley.v1.GangNode
+	(*GetBlockRequest)(nil),  // 26: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil), // 27: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),      // 28: volley.v1.ExecRequest
+	(*ExecStart)(nil),        // 29: volley.v1.ExecStart
+	(*ExecResponse)(nil),     // 30: volley.v1.ExecResponse
+	(*ExecEnd)(nil),          // 31: volley.v1.ExecEnd
+	(*GossipSettings)(nil),   // 32: volley.v1.GossipSettings
+	(*Welcome)(nil),          // 33: volley.v1.Welcome
+	(*WorkerJob)(nil),        // 34: volley.v1.WorkerJob
+	(*Grant)(nil),            // 35: volley.v1.Grant
+	(*Gang)(nil),             // 36: volley.v1.Gang
+	(*Revoke)(nil),           // 37: volley.v1.Revoke
+	(*LogRequest)(nil),       // 38: volley.v1.LogRequest
+	(*TaskOutput)(nil),       // 39: volley.v1.TaskOutput
+	(*LogChunk)(nil),         // 40: volley.v1.LogChunk
+	(*PermitRequest)(nil),    // 41: volley.v1.PermitRequest
+	(*DiskShortage)(nil),     // 42: volley.v1.DiskShortage
+	(*NodeImages)(nil),       // 43: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),    // 44: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),        // 45: volley.v1.TaskWaits
+	(*Resources)(nil),        // 46: volley.v1.Resources
+	(*Label)(nil),            // 47: volley.v1.Label
+	(*ImageSupport)(nil),     // 48: volley.v1.ImageSupport
+	(*NodeLogin)(nil),        // 49: volley.v1.NodeLogin
+	(*PostponedTasks)(nil),   // 50: volley.v1.PostponedTasks
+	(*Reads)(nil),            // 51: volley.v1.Reads
+	(*StageTimes)(nil),       // 52: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 53: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 54: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 55: volley.v1.ImagePull
+	(*Pauses)(nil),           // 56: volley.v1.Pauses
+	(*EnvVar)(nil),           // 57: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 58: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 59: volley.v1.AddedRecord
+	(LogStream)(0),           // 60: volley.v1.LogStream
+	(*LogQuery)(nil),         // 61: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 62: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),   // 63: volley.v1.LeftFilesQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
-	14, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
-	16, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	39, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
-	9,  // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
-	8,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
-	13, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
-	11, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	40, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
+	17, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
+	40, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	10, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
+	9,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
+	14, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
+	12, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
+	41, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	41, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	42, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	42, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	43, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	44, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	43, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	44, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	45, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
 	6,  // 15: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
-	0,  // 16: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 17: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	10, // 18: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	12, // 19: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	23, // 20: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	45, // 21: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	46, // 22: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	15, // 23: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	7,  // 24: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 25: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	47, // 26: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	48, // 27: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	17, // 28: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	18, // 29: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	43, // 30: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	49, // 31: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	50, // 32: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	51, // 33: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	32, // 34: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	33, // 35: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	34, // 36: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	36, // 37: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	37, // 38: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	31, // 39: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	23, // 40: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	21, // 41: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	52, // 42: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	20, // 43: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 44: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	53, // 45: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	54, // 46: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	55, // 47: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	22, // 48: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	24, // 49: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	28, // 50: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	56, // 51: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	30, // 52: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	57, // 53: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	56, // 54: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	35, // 55: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	18, // 56: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	58, // 57: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	59, // 58: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	59, // 59: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	60, // 60: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	61, // 61: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	62, // 62: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	59, // 63: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 64: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	27, // 65: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	25, // 66: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	19, // 67: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	29, // 68: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	26, // 69: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	67, // [67:70] is the sub-list for method output_type
-	64, // [64:67] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	8,  // 16: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
+	0,  // 17: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 18: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	11, // 19: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	13, // 20: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	24, // 21: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	46, // 22: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	47, // 23: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	16, // 24: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	7,  // 25: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	4,  // 26: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	48, // 27: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	49, // 28: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	18, // 29: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	19, // 30: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	44, // 31: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	50, // 32: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	51, // 33: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	52, // 34: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	33, // 35: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	34, // 36: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	35, // 37: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	37, // 38: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	38, // 39: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	32, // 40: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	24, // 41: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	22, // 42: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	53, // 43: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	21, // 44: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 45: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	54, // 46: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	55, // 47: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	56, // 48: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	23, // 49: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	25, // 50: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	29, // 51: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	57, // 52: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	31, // 53: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	58, // 54: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	57, // 55: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	36, // 56: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	19, // 57: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	59, // 58: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	60, // 59: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	60, // 60: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	61, // 61: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	62, // 62: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	63, // 63: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	60, // 64: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 65: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	28, // 66: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	26, // 67: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	20, // 68: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	30, // 69: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	27, // 70: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	68, // [68:71] is the sub-list for method output_type
+	65, // [65:68] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4610,15 +4702,15 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_reread_proto_init()
 	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_wait_proto_init()
-	file_volley_v1_worker_proto_msgTypes[10].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[17].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

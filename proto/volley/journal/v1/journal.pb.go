@@ -2639,6 +2639,7 @@ type DeviceChange struct {
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Events        []*v1.DeviceEvent      `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
+	ForeignUses   []*v1.ForeignUse       `protobuf:"bytes,785,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2690,6 +2691,13 @@ func (x *DeviceChange) GetEpoch() uint64 {
 func (x *DeviceChange) GetEvents() []*v1.DeviceEvent {
 	if x != nil {
 		return x.Events
+	}
+	return nil
+}
+
+func (x *DeviceChange) GetForeignUses() []*v1.ForeignUse {
+	if x != nil {
+		return x.ForeignUses
 	}
 	return nil
 }
@@ -4987,7 +4995,8 @@ type SnapshotDevice struct {
 	// Unix milliseconds of the last change of its health or cordon.
 	Since int64 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`
 	// XID of the last event.
-	Xid           uint32 `protobuf:"varint,6,opt,name=xid,proto3" json:"xid,omitempty"`
+	Xid           uint32         `protobuf:"varint,6,opt,name=xid,proto3" json:"xid,omitempty"`
+	ForeignUse    *v1.ForeignUse `protobuf:"bytes,785,opt,name=foreign_use,json=foreignUse,proto3" json:"foreign_use,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5062,6 +5071,13 @@ func (x *SnapshotDevice) GetXid() uint32 {
 		return x.Xid
 	}
 	return 0
+}
+
+func (x *SnapshotDevice) GetForeignUse() *v1.ForeignUse {
+	if x != nil {
+		return x.ForeignUse
+	}
+	return nil
 }
 
 type SnapshotQueue struct {
@@ -7000,11 +7016,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\x12)\n" +
 	"\racross_queues\x18\n" +
 	" \x01(\bB\x04\x80\xd3\x18\bR\facrossQueues\x12\x18\n" +
-	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"m\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"\xae\x01\n" +
 	"\fDeviceChange\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12.\n" +
-	"\x06events\x18\x03 \x03(\v2\x16.volley.v1.DeviceEventR\x06events\"k\n" +
+	"\x06events\x18\x03 \x03(\v2\x16.volley.v1.DeviceEventR\x06events\x12?\n" +
+	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseB\x04\x80\xd3\x18\tR\vforeignUses\"k\n" +
 	"\fDeviceCordon\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\tR\x04uuid\x12\x16\n" +
@@ -7177,14 +7194,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"observedMs\x12\x14\n" +
 	"\x05taken\x18\a \x01(\x04R\x05taken\x12,\n" +
 	"\x12observed_before_ms\x18\b \x01(\x03R\x10observedBeforeMs\x12!\n" +
-	"\ftaken_before\x18\t \x01(\x04R\vtakenBefore\"\xbc\x01\n" +
+	"\ftaken_before\x18\t \x01(\x04R\vtakenBefore\"\xfb\x01\n" +
 	"\x0eSnapshotDevice\x12)\n" +
 	"\x06device\x18\x01 \x01(\v2\x11.volley.v1.DeviceR\x06device\x12\x1a\n" +
 	"\bcordoned\x18\x02 \x01(\bR\bcordoned\x12#\n" +
 	"\rauto_cordoned\x18\x03 \x01(\bR\fautoCordoned\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x03R\x05since\x12\x10\n" +
-	"\x03xid\x18\x06 \x01(\rR\x03xid\"7\n" +
+	"\x03xid\x18\x06 \x01(\rR\x03xid\x12=\n" +
+	"\vforeign_use\x18\x91\x06 \x01(\v2\x15.volley.v1.ForeignUseB\x04\x80\xd3\x18\tR\n" +
+	"foreignUse\"7\n" +
 	"\rSnapshotQueue\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"\xaa\x01\n" +
 	"\rSnapshotLimit\x12&\n" +
@@ -7481,25 +7500,26 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.Report)(nil),             // 93: volley.v1.Report
 	(*v1.Machine)(nil),            // 94: volley.v1.Machine
 	(*v1.DeviceEvent)(nil),        // 95: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 96: volley.v1.Queue
-	(*v1.Limit)(nil),              // 97: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 98: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 99: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 100: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 101: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 102: volley.v1.Pause
-	(*Outbox)(nil),                // 103: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 104: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 105: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 106: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 107: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 108: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 109: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 110: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 111: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 112: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 113: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 114: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.ForeignUse)(nil),         // 96: volley.v1.ForeignUse
+	(*v1.Queue)(nil),              // 97: volley.v1.Queue
+	(*v1.Limit)(nil),              // 98: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 99: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 100: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 101: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 102: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 103: volley.v1.Pause
+	(*Outbox)(nil),                // 104: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 105: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 106: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 107: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 108: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 109: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 110: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 111: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 112: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 113: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 114: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 115: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -7576,73 +7596,75 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	93,  // 71: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
 	94,  // 72: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
 	95,  // 73: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	25,  // 74: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	96,  // 75: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	97,  // 76: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	35,  // 77: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	33,  // 78: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	98,  // 79: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 80: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	99,  // 81: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	36,  // 82: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	100, // 83: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	101, // 84: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	102, // 85: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	45,  // 86: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	46,  // 87: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	52,  // 88: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	57,  // 89: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	59,  // 90: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	61,  // 91: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	49,  // 92: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	50,  // 93: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	47,  // 94: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	103, // 95: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	104, // 96: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	67,  // 97: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	68,  // 98: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	69,  // 99: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	70,  // 100: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	44,  // 101: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	105, // 102: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	73,  // 103: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	74,  // 104: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	106, // 105: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	78,  // 106: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	80,  // 107: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	81,  // 108: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	82,  // 109: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	83,  // 110: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	107, // 111: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	92,  // 112: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	51,  // 113: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	48,  // 114: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	108, // 115: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	96,  // 116: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	97,  // 117: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	35,  // 118: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	33,  // 119: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	86,  // 120: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	7,   // 121: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	55,  // 122: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	87,  // 123: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	56,  // 124: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	54,  // 125: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	53,  // 126: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	109, // 127: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	110, // 128: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	111, // 129: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	112, // 130: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	113, // 131: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	58,  // 132: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	114, // 133: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	60,  // 134: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	60,  // 135: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	136, // [136:136] is the sub-list for method output_type
-	136, // [136:136] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	96,  // 74: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	25,  // 75: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	97,  // 76: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	98,  // 77: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	35,  // 78: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	33,  // 79: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	99,  // 80: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 81: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	100, // 82: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	36,  // 83: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	101, // 84: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	102, // 85: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	103, // 86: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	45,  // 87: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	46,  // 88: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	52,  // 89: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	57,  // 90: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	59,  // 91: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	61,  // 92: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	49,  // 93: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	50,  // 94: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	47,  // 95: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	104, // 96: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	105, // 97: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	67,  // 98: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	68,  // 99: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	69,  // 100: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	70,  // 101: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	44,  // 102: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	106, // 103: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	73,  // 104: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	74,  // 105: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	107, // 106: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	78,  // 107: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	80,  // 108: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	81,  // 109: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	82,  // 110: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	83,  // 111: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	108, // 112: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	92,  // 113: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	51,  // 114: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	48,  // 115: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	109, // 116: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	96,  // 117: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	97,  // 118: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	98,  // 119: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	35,  // 120: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	33,  // 121: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	86,  // 122: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	7,   // 123: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	55,  // 124: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	87,  // 125: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	56,  // 126: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	54,  // 127: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	53,  // 128: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	110, // 129: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	111, // 130: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	112, // 131: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	113, // 132: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	114, // 133: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	58,  // 134: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	115, // 135: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	60,  // 136: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	60,  // 137: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	138, // [138:138] is the sub-list for method output_type
+	138, // [138:138] is the sub-list for method input_type
+	138, // [138:138] is the sub-list for extension type_name
+	138, // [138:138] is the sub-list for extension extendee
+	0,   // [0:138] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
