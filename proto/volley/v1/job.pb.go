@@ -752,6 +752,9 @@ type JobSpec struct {
 	// sets. Not part of the identity of a point. Not with `multi_node`, which has
 	// its own. Needs Hello.knows_format8.
 	SlurmEnv bool `protobuf:"varint,51,opt,name=slurm_env,json=slurmEnv,proto3" json:"slurm_env,omitempty"`
+	// With `slurm_env`. Not part of the identity of a point. Unset: the variables
+	// imitate Slurm, even in a job of Slurm.
+	Sbatch *Sbatch `protobuf:"bytes,790,opt,name=sbatch,proto3" json:"sbatch,omitempty"`
 	// Absolute working directory of all tasks. It is part of the identity of
 	// every point, because the tasks leave their work there. Empty: every attempt
 	// has its own directory, which is kept if the task leaves files in it.
@@ -1031,6 +1034,13 @@ func (x *JobSpec) GetSlurmEnv() bool {
 		return x.SlurmEnv
 	}
 	return false
+}
+
+func (x *JobSpec) GetSbatch() *Sbatch {
+	if x != nil {
+		return x.Sbatch
+	}
+	return nil
 }
 
 func (x *JobSpec) GetWorkdir() string {
@@ -7066,7 +7076,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xb1\x13\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xe3\x13\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -7093,7 +7103,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12%\n" +
 	"\vhas_formats\x182 \x01(\bB\x04\x80\xd3\x18\bR\n" +
 	"hasFormats\x12!\n" +
-	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x12\x18\n" +
+	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x120\n" +
+	"\x06sbatch\x18\x96\x06 \x01(\v2\x11.volley.v1.SbatchB\x04\x80\xd3\x18\tR\x06sbatch\x12\x18\n" +
 	"\aworkdir\x18\x0f \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x126\n" +
@@ -7831,30 +7842,31 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*BundleIndex_Chunk)(nil), // 69: volley.v1.BundleIndex.Chunk
 	(*ResultTable)(nil),       // 70: volley.v1.ResultTable
 	(*Companion)(nil),         // 71: volley.v1.Companion
-	(*JobInputs)(nil),         // 72: volley.v1.JobInputs
-	(*Outputs)(nil),           // 73: volley.v1.Outputs
-	(*LimitUse)(nil),          // 74: volley.v1.LimitUse
-	(*Container)(nil),         // 75: volley.v1.Container
-	(*Environment)(nil),       // 76: volley.v1.Environment
-	(*Tag)(nil),               // 77: volley.v1.Tag
-	(*Provenance)(nil),        // 78: volley.v1.Provenance
-	(*StopRule)(nil),          // 79: volley.v1.StopRule
-	(*Firing)(nil),            // 80: volley.v1.Firing
-	(*Notify)(nil),            // 81: volley.v1.Notify
-	(*NamedJob)(nil),          // 82: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 83: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 84: volley.v1.Submitter
-	(*Grow)(nil),              // 85: volley.v1.Grow
-	(*NodeProbe)(nil),         // 86: volley.v1.NodeProbe
-	(Score)(0),                // 87: volley.v1.Score
-	(InputRole)(0),            // 88: volley.v1.InputRole
-	(*StageTimes)(nil),        // 89: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 90: volley.v1.ImageWait
-	(*Wait)(nil),              // 91: volley.v1.Wait
-	(*OutputFile)(nil),        // 92: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 93: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),         // 94: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 95: volley.v1.PartRows
+	(*Sbatch)(nil),            // 72: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 73: volley.v1.JobInputs
+	(*Outputs)(nil),           // 74: volley.v1.Outputs
+	(*LimitUse)(nil),          // 75: volley.v1.LimitUse
+	(*Container)(nil),         // 76: volley.v1.Container
+	(*Environment)(nil),       // 77: volley.v1.Environment
+	(*Tag)(nil),               // 78: volley.v1.Tag
+	(*Provenance)(nil),        // 79: volley.v1.Provenance
+	(*StopRule)(nil),          // 80: volley.v1.StopRule
+	(*Firing)(nil),            // 81: volley.v1.Firing
+	(*Notify)(nil),            // 82: volley.v1.Notify
+	(*NamedJob)(nil),          // 83: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 84: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 85: volley.v1.Submitter
+	(*Grow)(nil),              // 86: volley.v1.Grow
+	(*NodeProbe)(nil),         // 87: volley.v1.NodeProbe
+	(Score)(0),                // 88: volley.v1.Score
+	(InputRole)(0),            // 89: volley.v1.InputRole
+	(*StageTimes)(nil),        // 90: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 91: volley.v1.ImageWait
+	(*Wait)(nil),              // 92: volley.v1.Wait
+	(*OutputFile)(nil),        // 93: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 94: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),         // 95: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 96: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -7867,110 +7879,111 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	52,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
 	70,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
 	71,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	56,  // 10: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	53,  // 11: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	72,  // 12: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	73,  // 13: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	27,  // 14: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	22,  // 15: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	23,  // 16: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	24,  // 17: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	45,  // 18: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	74,  // 19: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	20,  // 20: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18,  // 21: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19,  // 22: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	75,  // 23: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	76,  // 24: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	15,  // 25: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	77,  // 26: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 27: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	78,  // 28: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	79,  // 29: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	54,  // 30: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 31: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 32: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	80,  // 33: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	81,  // 34: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	82,  // 35: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 36: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	83,  // 37: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	84,  // 38: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 39: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27,  // 40: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27,  // 41: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 42: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 43: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27,  // 44: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 45: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 46: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 47: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29,  // 48: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26,  // 49: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	42,  // 50: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29,  // 51: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	37,  // 52: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 53: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	33,  // 54: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	31,  // 55: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	30,  // 56: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 57: volley.v1.Table.cells:type_name -> volley.v1.Value
-	34,  // 58: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	35,  // 59: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	36,  // 60: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	32,  // 61: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 62: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 63: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 64: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	41,  // 65: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	38,  // 66: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 67: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	85,  // 68: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	39,  // 69: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	39,  // 70: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	40,  // 71: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	54,  // 72: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	43,  // 73: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	47,  // 74: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 75: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 76: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	50,  // 77: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	86,  // 78: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 79: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	51,  // 80: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 81: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 82: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	87,  // 83: volley.v1.Metric.score:type_name -> volley.v1.Score
-	88,  // 84: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	68,  // 85: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	69,  // 86: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 87: volley.v1.Job.state:type_name -> volley.v1.JobState
-	57,  // 88: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	27,  // 89: volley.v1.Job.labels:type_name -> volley.v1.Label
-	62,  // 90: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 91: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	89,  // 92: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	61,  // 93: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	60,  // 94: volley.v1.Job.cost:type_name -> volley.v1.Money
-	59,  // 95: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	90,  // 96: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	77,  // 97: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	91,  // 98: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	64,  // 99: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 100: volley.v1.Child.state:type_name -> volley.v1.JobState
-	63,  // 101: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	92,  // 102: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	93,  // 103: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	67,  // 104: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	66,  // 105: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	94,  // 106: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	95,  // 107: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 108: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	109, // [109:109] is the sub-list for method output_type
-	109, // [109:109] is the sub-list for method input_type
-	109, // [109:109] is the sub-list for extension type_name
-	109, // [109:109] is the sub-list for extension extendee
-	0,   // [0:109] is the sub-list for field type_name
+	72,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	56,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	53,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	73,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	74,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	27,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	22,  // 16: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	23,  // 17: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	24,  // 18: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	45,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	75,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	20,  // 21: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18,  // 22: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19,  // 23: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	76,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	77,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	15,  // 26: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	78,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 28: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	79,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	80,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	54,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 32: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 33: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	81,  // 34: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	82,  // 35: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	83,  // 36: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 37: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	84,  // 38: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	85,  // 39: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 40: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27,  // 41: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27,  // 42: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 43: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 44: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27,  // 45: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 46: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 47: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 48: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29,  // 49: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26,  // 50: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	42,  // 51: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29,  // 52: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	37,  // 53: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 54: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	33,  // 55: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	31,  // 56: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	30,  // 57: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 58: volley.v1.Table.cells:type_name -> volley.v1.Value
+	34,  // 59: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	35,  // 60: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	36,  // 61: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	32,  // 62: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 63: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 64: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 65: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	41,  // 66: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	38,  // 67: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 68: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	86,  // 69: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	39,  // 70: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	39,  // 71: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	40,  // 72: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	54,  // 73: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	43,  // 74: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	47,  // 75: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 76: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 77: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	50,  // 78: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	87,  // 79: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 80: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	51,  // 81: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 82: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 83: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	88,  // 84: volley.v1.Metric.score:type_name -> volley.v1.Score
+	89,  // 85: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	68,  // 86: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	69,  // 87: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 88: volley.v1.Job.state:type_name -> volley.v1.JobState
+	57,  // 89: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	27,  // 90: volley.v1.Job.labels:type_name -> volley.v1.Label
+	62,  // 91: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 92: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	90,  // 93: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	61,  // 94: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	60,  // 95: volley.v1.Job.cost:type_name -> volley.v1.Money
+	59,  // 96: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	91,  // 97: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	78,  // 98: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	92,  // 99: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	64,  // 100: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 101: volley.v1.Child.state:type_name -> volley.v1.JobState
+	63,  // 102: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	93,  // 103: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	94,  // 104: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	67,  // 105: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	66,  // 106: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	95,  // 107: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	96,  // 108: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 109: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -7993,6 +8006,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_parts_proto_init()
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_reads_proto_init()
+	file_volley_v1_sbatch_proto_init()
 	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_submitter_proto_init()
 	file_volley_v1_tag_proto_init()

@@ -344,7 +344,10 @@ func (x *SshProvider) GetOptions() []string {
 type PilotProvider struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// More arguments of `sbatch` or `qsub`.
-	Options       []string `protobuf:"bytes,1,rep,name=options,proto3" json:"options,omitempty"`
+	Options []string `protobuf:"bytes,1,rep,name=options,proto3" json:"options,omitempty"`
+	// For Slurm: a job has one worker, whose task reaches the other nodes with
+	// `srun`. See Sbatch.own_allocation.
+	OneWorker     bool `protobuf:"varint,2,opt,name=one_worker,json=oneWorker,proto3" json:"one_worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +387,13 @@ func (x *PilotProvider) GetOptions() []string {
 		return x.Options
 	}
 	return nil
+}
+
+func (x *PilotProvider) GetOneWorker() bool {
+	if x != nil {
+		return x.OneWorker
+	}
+	return false
 }
 
 // KubernetesProvider starts workers as pods.
@@ -713,9 +723,11 @@ const file_volley_v1_provider_proto_rawDesc = "" +
 	"\x04kind\"I\n" +
 	"\vSshProvider\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05hosts\x12\x1e\n" +
-	"\aoptions\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\"/\n" +
+	"\aoptions\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\"T\n" +
 	"\rPilotProvider\x12\x1e\n" +
-	"\aoptions\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\"\xc3\x01\n" +
+	"\aoptions\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\x12#\n" +
+	"\n" +
+	"one_worker\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\toneWorker\"\xc3\x01\n" +
 	"\x12KubernetesProvider\x12$\n" +
 	"\n" +
 	"kubeconfig\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\n" +
