@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -54,6 +57,8 @@ type Cache struct {
 	opts    Options
 	holder  holder
 	evictor evictor
+	builds  atomic.Int64
+	holding sync.Mutex // held during Hold, so that a second one cannot overtake the first
 }
 
 // New returns the cache in an absolute directory, which is made with the first entry.
@@ -136,29 +141,35 @@ func (c *Cache) Path(kind, key string) string { return filepath.Join(c.dir, kind
 // Close ends all holds of this process. It leaves the fallback open.
 func (c *Cache) Close() { c.holder.close() }
 
-// Hold keeps an entry from eviction until as many calls of Release. It is for callers that put something at Path
+// Hold keeps entries from eviction until as many calls of Release. It is for callers that put something at Path
 // themselves, with a rename. The last use of such an entry is the last change of its inode.
-func (c *Cache) Hold(ctx context.Context, kind, key string) error {
-	for _, name := range []string{kind, key} {
+func (c *Cache) Hold(ctx context.Context, kind string, keys ...string) error {
+	for _, name := range append([]string{kind}, keys...) {
 		if name == "" || name[0] == '.' || strings.ContainsAny(name, "/\n") {
 			return fmt.Errorf("%q cannot name an entry of the cache", name)
 		}
 	}
-	if err := c.makeDirs(kind); err != nil {
-		return err
+	c.holding.Lock()
+	defer c.holding.Unlock()
+	if !c.holder.count(kind, keys, +1) {
+		return nil
 	}
-	if err := c.holder.add(kind + "/" + key); err != nil {
-		return err
+	err := cmp.Or(c.makeDirs(kind), c.holder.flush(), c.evictor.awaitIdle(ctx))
+	if err != nil {
+		c.Release(kind, keys...)
 	}
-	if err := c.evictor.awaitIdle(ctx); err != nil {
-		c.Release(kind, key)
-		return err
-	}
-	return nil
+	return err
 }
 
 // Release ends one Hold.
-func (c *Cache) Release(kind, key string) { c.holder.remove(kind + "/" + key) }
+func (c *Cache) Release(kind string, keys ...string) {
+	if c.holder.count(kind, keys, -1) {
+		_ = c.holder.flush() // else it ends with the next change
+	}
+}
+
+// Builds returns how many entries this process has built.
+func (c *Cache) Builds() int { return int(c.builds.Load()) }
 
 // request is what Acquire and AcquireData ask for.
 type request struct {
@@ -207,7 +218,7 @@ func (c *Cache) acquireIntact(ctx context.Context, r request) (*Entry, error) {
 		if err := c.Hold(ctx, r.kind, r.key); err != nil {
 			return nil, err
 		}
-		e := &Entry{Path: c.Path(r.kind, r.key), cache: c, name: r.kind + "/" + r.key}
+		e := &Entry{Path: c.Path(r.kind, r.key), cache: c, kind: r.kind, key: r.key}
 		err := e.checkOrBuild(ctx, r)
 		if err == nil {
 			return e, nil
@@ -216,7 +227,7 @@ func (c *Cache) acquireIntact(ctx context.Context, r request) (*Entry, error) {
 		if !errors.Is(err, errDamaged) {
 			return nil, err
 		}
-		if c.evictor.evict(ctx, []string{e.name}) == 0 {
+		if c.evictor.evict(ctx, []string{r.kind + "/" + r.key}) == 0 {
 			r.key += "+"
 		}
 	}
@@ -227,27 +238,34 @@ var errWouldNotFit = fmt.Errorf("%w", syscall.ENOSPC)
 
 // MakeRoom evicts the oldest entries until size more bytes fit. If they cannot, it evicts none and returns ENOSPC.
 func (c *Cache) MakeRoom(ctx context.Context, size int64) error {
-	if size > 0 && !c.evictor.makeRoom(ctx, size+c.opts.MinFreeBytes, false) {
-		return errWouldNotFit
+	wanted := size + c.opts.MinFreeBytes
+	if size <= 0 || c.evictor.freeBytes(c.dir) >= wanted {
+		return nil
 	}
-	return nil
+	// First with some more, or each small file would cost a listing.
+	for _, free := range []int64{wanted + c.opts.MinFreeBytes/2, wanted} {
+		if names, isEnough := c.evictor.chooseForRoom(ctx, free); isEnough {
+			c.evictor.evict(ctx, names)
+			return nil
+		}
+	}
+	return errWouldNotFit
 }
 
 // RetryAfterEviction calls write, and once more if the disk or quota was full and something could be evicted.
 func (c *Cache) RetryAfterEviction(ctx context.Context, write func() error) error {
 	err := write()
-	if IsNoSpace(err) && !errors.Is(err, errWouldNotFit) && c.EvictUnused(ctx, "") > 0 {
+	if IsNoSpace(err) && !errors.Is(err, errWouldNotFit) && c.EvictOldest(ctx, math.MaxInt) > 0 {
 		return write()
 	}
 	return err
 }
 
-// EvictUnused evicts the entries of a kind that nobody holds, and returns their number. Without a kind, it evicts
-// all but KindTasks.
-func (c *Cache) EvictUnused(ctx context.Context, kind string) int {
+// EvictOldest evicts at most n entries that nobody holds, none of KindTasks, and returns their number.
+func (c *Cache) EvictOldest(ctx context.Context, n int) int {
 	var names []string
 	for _, e := range c.evictor.list(ctx) {
-		if e.kind == kind || kind == "" && e.kind != KindTasks {
+		if len(names) < n && !e.isHeld && e.kind != KindTasks {
 			names = append(names, e.name)
 		}
 	}
@@ -256,10 +274,17 @@ func (c *Cache) EvictUnused(ctx context.Context, kind string) int {
 
 // Trim evicts what has not been used for MaxAge, and then the oldest entries while there are more than maxBytes.
 // Without maxBytes the bound is a tenth of the disk but at most 100 GiB, and spares what was used within a day.
-func (c *Cache) Trim(ctx context.Context, maxBytes int64) { c.evictor.trim(ctx, maxBytes, time.Now()) }
+// It reports whether the cache is still above the bound.
+func (c *Cache) Trim(ctx context.Context, maxBytes int64) bool {
+	return c.evictor.trim(ctx, maxBytes, time.Now())
+}
 
 // YieldSpace evicts the oldest entries while the disk has less than so many bytes free.
-func (c *Cache) YieldSpace(ctx context.Context, free int64) { c.evictor.makeRoom(ctx, free, true) }
+func (c *Cache) YieldSpace(ctx context.Context, free int64) {
+	if names, _ := c.evictor.chooseForRoom(ctx, free); len(names) > 0 {
+		c.evictor.evict(ctx, names)
+	}
+}
 
 // ExplainNoSpace adds host, place and remedy to an error for which IsNoSpace holds. size is what was to be written,
 // in bytes, if that is known.
@@ -267,7 +292,7 @@ func (c *Cache) ExplainNoSpace(err error, size int64) error {
 	if inner, ok := errors.AsType[*noSpaceError](err); ok {
 		size = max(size, inner.size)
 	}
-	e := &noSpaceError{dir: c.dir, size: size, free: c.evictor.freeBytes(c.dir), remedy: c.opts.Remedy, cause: syscall.ENOSPC}
+	e := &noSpaceError{dir: c.dir, size: size, reserve: c.opts.MinFreeBytes, free: c.evictor.freeBytes(c.dir), remedy: c.opts.Remedy, cause: syscall.ENOSPC}
 	if errors.Is(err, syscall.EDQUOT) {
 		e.cause = syscall.EDQUOT
 	}

@@ -22,9 +22,9 @@ func IsNoSpace(err error) bool {
 }
 
 type noSpaceError struct {
-	dir, remedy string
-	size, free  int64 // bytes
-	cause       syscall.Errno
+	dir, remedy         string
+	size, reserve, free int64 // bytes
+	cause               syscall.Errno
 }
 
 func (e *noSpaceError) Unwrap() error { return e.cause }
@@ -33,7 +33,7 @@ func (e *noSpaceError) Error() string {
 	host, _ := os.Hostname() // the rest helps without it
 	text := fmt.Sprintf("%v in %s on %s", e.cause, e.dir, host)
 	if e.size >= 1<<20 && e.cause == syscall.ENOSPC && e.free != math.MaxInt64 {
-		text += fmt.Sprintf(" (%d MiB to store, %d MiB free)", e.size>>20, e.free>>20)
+		text += fmt.Sprintf(" (%d MiB to store, %d MiB free, of which %d must stay)", e.size>>20, e.free>>20, e.reserve>>20)
 	}
 	return text + ": free some space there, or " + cmp.Or(e.remedy, "set "+DirVariable+" on that host to a folder on a larger disk")
 }

@@ -21,9 +21,9 @@ type Entry struct {
 	// Path is absolute. It need not be Cache.Path of the key.
 	Path string
 
-	cache    *Cache
-	name     string // KIND/KEY
-	released sync.Once
+	cache     *Cache
+	kind, key string
+	released  sync.Once
 }
 
 // Release lets the entry be evicted. Further calls, and calls on nil, do nothing.
@@ -31,12 +31,12 @@ func (e *Entry) Release() {
 	if e != nil {
 		e.released.Do(func() {
 			touch(e.markerPath())
-			e.cache.holder.remove(e.name)
+			e.cache.Release(e.kind, e.key)
 		})
 	}
 }
 
-func (e *Entry) markerPath() string { return markerPath(e.cache.dir, e.name) }
+func (e *Entry) markerPath() string { return markerPath(e.cache.dir, e.kind+"/"+e.key) }
 
 func (e *Entry) checkOrBuild(ctx context.Context, r request) error {
 	if err := e.check(ctx, r.isData); !errors.Is(err, errNotBuilt) {
@@ -59,6 +59,7 @@ func (e *Entry) checkOrBuild(ctx context.Context, r request) error {
 		return lost // the path is another builder's now
 	}
 	if err == nil {
+		e.cache.builds.Add(1)
 		err = built.write(e.markerPath())
 	}
 	if err != nil {

@@ -83,7 +83,7 @@ func (v evictor) measure(ctx context.Context, name string) (bytes int64, usedAt 
 	return m.Bytes, usedAt
 }
 
-func (v evictor) trim(ctx context.Context, maxBytes int64, now time.Time) {
+func (v evictor) trim(ctx context.Context, maxBytes int64, now time.Time) (isOver bool) {
 	isDefault := maxBytes == 0
 	if isDefault {
 		size, _ := measureDisk(v.dir)
@@ -99,33 +99,31 @@ func (v evictor) trim(ctx context.Context, maxBytes int64, now time.Time) {
 	}
 	var names []string
 	for _, e := range entries {
-		if e.kind == KindTasks {
-			total = min(total, ofTasks) // data in use is no reason to lose the files of tasks
-		}
-		age := now.Sub(e.usedAt)
-		if !e.isHeld && (age > MaxAge || total > maxBytes && (!isDefault || age > recentUse)) {
+		// Data in use is no reason to lose the files of tasks.
+		isTooMuch := total > maxBytes && (e.kind != KindTasks || ofTasks > maxBytes)
+		if age := now.Sub(e.usedAt); !e.isHeld && (age > MaxAge || isTooMuch && (!isDefault || age > recentUse)) {
 			names, total = append(names, e.name), total-e.bytes
+			if e.kind == KindTasks {
+				ofTasks -= e.bytes
+			}
 		}
 	}
 	v.evict(ctx, names)
+	return total > maxBytes
 }
 
-// makeRoom reports whether it has got so many bytes free. If it cannot, it evicts only with evenIfShort.
-func (v evictor) makeRoom(ctx context.Context, free int64, evenIfShort bool) bool {
+// chooseForRoom returns the entries to evict so that the disk has so many bytes free, or as many as it can.
+func (v evictor) chooseForRoom(ctx context.Context, free int64) (names []string, isEnough bool) {
 	missing := free - v.freeBytes(v.dir)
 	if missing <= 0 {
-		return true
+		return nil, true
 	}
-	var names []string
 	for _, e := range v.list(ctx) {
 		if missing > 0 && !e.isHeld && e.kind != KindTasks {
 			names, missing = append(names, e.name), missing-e.bytes
 		}
 	}
-	if missing <= 0 || evenIfShort {
-		v.evict(ctx, names)
-	}
-	return missing <= 0
+	return names, missing <= 0
 }
 
 // evict returns how many of the entries it has removed. It also deletes what a killed process has left in the trash.

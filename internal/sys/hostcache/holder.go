@@ -39,42 +39,44 @@ type holder struct {
 	dir      string         // empty: not made yet
 	lock     *flock.Flock
 	beat     *time.Timer
-	logLines int // 0: the log must be written anew
+	pending  []string // lines that are not in the log yet
+	logLines int      // 0: the log must be written anew
 }
 
-func (h *holder) add(name string) error {
+// count adds +1 or -1 to the holds of entries, and reports whether one has begun or ended.
+func (h *holder) count(kind string, keys []string, change int) (needsFlush bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.counts == nil {
 		h.counts = map[string]int{}
 	}
-	h.counts[name]++
-	if h.counts[name] > 1 {
-		return nil
+	before := len(h.pending)
+	for _, key := range keys {
+		name := kind + "/" + key
+		switch was := h.counts[name]; {
+		case was == 0 && change > 0:
+			h.counts[name], h.pending = 1, append(h.pending, "+"+name+"\n")
+		case was == 1 && change < 0:
+			delete(h.counts, name)
+			h.pending = append(h.pending, "-"+name+"\n")
+		case was > 0:
+			h.counts[name] += change
+		}
 	}
-	err := h.logChange("+" + name)
-	if err != nil {
-		delete(h.counts, name)
-	}
-	return err
+	return len(h.pending) > before
 }
 
-func (h *holder) remove(name string) {
+// flush brings the log up to date.
+func (h *holder) flush() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.counts[name] > 1 {
-		h.counts[name]--
-	} else if h.counts[name] == 1 {
-		delete(h.counts, name)
-		_ = h.logChange("-" + name) // else it ends with the next change
-	}
-}
-
-// logChange is called under mu, after counts has changed.
-func (h *holder) logChange(line string) error {
-	if h.logLines > 0 && h.logLines < 2*len(h.counts)+spareLogLines && appendLine(filepath.Join(h.dir, holderLog), line) == nil {
-		h.logLines++
-		return nil
+	lines := h.pending
+	h.pending = nil
+	if h.logLines > 0 && h.logLines < 2*len(h.counts)+spareLogLines {
+		if err := appendLines(filepath.Join(h.dir, holderLog), lines); err == nil {
+			h.logLines += len(lines)
+			return nil
+		}
 	}
 	h.logLines = 0
 	if err := h.register(); err != nil {
@@ -91,13 +93,13 @@ func (h *holder) logChange(line string) error {
 	return err
 }
 
-// appendLine closes the file, which is when NFS shows the line to other machines.
-func appendLine(path, line string) error {
+// appendLines closes the file, which is when NFS shows the lines to other machines.
+func appendLines(path string, lines []string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(line + "\n")
+	_, err = f.WriteString(strings.Join(lines, ""))
 	return errors.Join(err, f.Close())
 }
 
