@@ -23,7 +23,7 @@ var privateFields = map[protoreflect.Name]string{
 	"EnvVar":       "value",
 	"Secret":       "value sealed",
 	"Retry":        "rules",
-	"Wait":         "detail key",
+	"Wait":         "detail key done_bytes total_bytes",
 	"LimitUse":     "costs key spacing_ms",
 	"NodeGroup":    "command run",
 	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks resume_args resume_if whole_dir rank0_saves match_params match_index",

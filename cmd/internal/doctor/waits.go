@@ -26,6 +26,9 @@ func Waits(now time.Time, lists ...iter.Seq2[*volleyv1.Job, error]) (r Report) {
 				break
 			}
 			for _, w := range job.GetWaits() {
+				if w.GetKind() == volleyv1.WaitKind_WAIT_KIND_PREPARATION {
+					continue
+				}
 				ids := jobsByKind[w.GetKind()]
 				if len(ids) == 0 {
 					firsts = append(firsts, w)

@@ -397,7 +397,7 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 
 // explainTaskWaits describes the main one of Job.waits; nil: there is none.
 func explainTaskWaits(job *volleyv1.Job, now time.Time) *volleyv1.ExplainJobResponse {
-	waits := job.GetWaits()
+	waits := slices.DeleteFunc(slices.Clone(job.GetWaits()), isPreparation) // the views show that themselves
 	if len(waits) == 0 {
 		return nil
 	}

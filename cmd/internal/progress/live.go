@@ -49,6 +49,9 @@ func (l *Live) Update(s State, now time.Time) {
 			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Cyan}}, width)
 		}
 	}
+	if w := preparationOf(s.Job); w != nil && !s.Stopping {
+		l.writePreparation(&b, w, width)
+	}
 	if s.Wait.GetReason() != "" && !s.Stopping {
 		// Wrap rather than truncate: a partial reason is useless.
 		for _, line := range slices.Concat(wrap(render.Clean(s.Wait.Reason), width-2), wrap(StartText(s.Wait), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)) {
@@ -140,6 +143,22 @@ func (l *Live) writeBar(b *strings.Builder, s State, width int) {
 		// Rounded down: 100 % means all.
 		{text: fmt.Sprintf("%4d%%", min(int(float64(there)/size*100), 100))},
 	}, width)
+}
+
+// writePreparation shows what a node does before it starts tasks, with a bar if that has a size.
+func (l *Live) writePreparation(b *strings.Builder, w *volleyv1.Wait, width int) {
+	const cells = 16
+	full, none, bar := "━", "╌", ""
+	if l.ASCII {
+		full, none = "#", "."
+	}
+	if w.GetTotalBytes() > 0 {
+		done := int(cells * min(max(float64(w.GetDoneBytes())/float64(w.GetTotalBytes()), 0), 1))
+		bar = strings.Repeat(full, done) + strings.Repeat(none, cells-done) + " "
+	}
+	for _, line := range wrap(bar+render.Preparation(w), width-2) {
+		l.writeLine(b, []segment{{text: "  " + line, paint: l.Style.Cyan}}, width)
+	}
 }
 
 // fitSegments drops the last segments that do not fit. It never cuts one, because a partial number

@@ -59,7 +59,8 @@ type Plain struct {
 	lastWaitAt   time.Time
 
 	// nextImageLine is zero while the job waits for no image.
-	nextImageLine time.Time
+	nextImageLine       time.Time
+	nextPreparationLine time.Time
 
 	// stepLines has the last line of each step of a flow, and shownHints the lines about its events.
 	stepLines  map[string]printedStep
@@ -100,6 +101,10 @@ func (p *Plain) Update(s State, now time.Time) {
 	}
 	p.printWait(s, now)
 	p.printImageWait(s.Job, now)
+	if w := preparationOf(s.Job); w != nil && !now.Before(p.nextPreparationLine) {
+		p.nextPreparationLine = now.Add(imageShownEvery)
+		fmt.Fprintf(p.W, "job %s: %s\n", s.Job.GetId(), render.Preparation(w))
+	}
 	if p.OnlyWaits {
 		return
 	}

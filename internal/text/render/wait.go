@@ -24,7 +24,8 @@ func Waits(waits []*volleyv1.Wait, now time.Time) string {
 	return strings.Join(clauses, "; ")
 }
 
-// WaitCause completes the words "it waits". It has times of day and no durations, so it stays the same while the wait lasts.
+// WaitCause completes the words "it waits". It has times of day and no durations, so it stays the same while the wait lasts,
+// except for the progress of a preparation.
 func WaitCause(w *volleyv1.Wait, now time.Time) string {
 	text := "on node " + w.GetNode()
 	switch w.GetKind() {
@@ -34,6 +35,8 @@ func WaitCause(w *volleyv1.Wait, now time.Time) string {
 		text += " for the store of checkpoints"
 	case volleyv1.WaitKind_WAIT_KIND_INPUTS:
 		text += " for input files"
+	case volleyv1.WaitKind_WAIT_KIND_PREPARATION:
+		return "for " + Preparation(w)
 	case volleyv1.WaitKind_WAIT_KIND_DISK:
 		text = "for disk space " + text
 	case volleyv1.WaitKind_WAIT_KIND_PAUSE:
@@ -54,6 +57,17 @@ func WaitCause(w *volleyv1.Wait, now time.Time) string {
 	return Clean(text)
 }
 
+// Preparation describes a wait of WAIT_KIND_PREPARATION: "node a: fetching input files, 512 MiB of 2 GiB".
+func Preparation(w *volleyv1.Wait) string {
+	text := "node " + w.GetNode() + ": " + cmp.Or(w.GetDetail(), "preparing the job")
+	if done, total := w.GetDoneBytes(), w.GetTotalBytes(); total > 0 {
+		text += ", " + Bytes(min(done, total)) + " of " + Bytes(total)
+	} else if done > 0 {
+		text += ", " + Bytes(done)
+	}
+	return Clean(text)
+}
+
 // timeOfDay adds the date to a time in Unix milliseconds that is far from now.
 func timeOfDay(ms int64, now time.Time) string {
 	at := time.UnixMilli(ms).UTC()
@@ -66,7 +80,12 @@ func timeOfDay(ms int64, now time.Time) string {
 // WaitRemedy says what ends a wait.
 func WaitRemedy(w *volleyv1.Wait) string {
 	switch w.GetKind() {
+	case volleyv1.WaitKind_WAIT_KIND_PREPARATION:
+		return "the tasks start by themselves"
 	case volleyv1.WaitKind_WAIT_KIND_DISK:
+		if strings.Contains(w.GetDetail(), "/volley-launched-") { // such a directory has no jobs of earlier runs
+			return "free some space there, or give the pool's workers a folder on a larger disk with --worker-arg=--data=DIR"
+		}
 		return "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
 	case volleyv1.WaitKind_WAIT_KIND_PAUSE:
 		return fmt.Sprintf("the tasks go on by themselves; `volley limit show %s` has the details, and `volley limit resume %[1]s` ends a pause", Clean(w.GetLimit()))
