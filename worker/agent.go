@@ -232,7 +232,7 @@ func (a *Agent) openProcesses() error {
 		Supervisor: c.Supervisor, Apart: c.Apart, Orphan: c.Orphan, Sandbox: c.Sandbox,
 		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
 		ImageBytes: c.ImageBytes, MountRoots: c.MountRoots, InPod: c.InPod, ProvidesProgram: c.Launch != "" && !c.InPod,
-		FileCacheBytes: c.FileCacheBytes, SharesStoreDir: c.SharesStoreDir,
+		FileCacheBytes: c.FileCacheBytes, HostCacheDir: c.HostCacheDir, SharesStoreDir: c.SharesStoreDir,
 		ArchiveOutput: c.OutputStore != "" || c.UseCoordinatorStore, ArchiveEvery: c.storeOutputEvery,
 		Devices: a.devs, Logger: a.log, Launched: c.Launch != "",
 		Agent: executor.Agent{

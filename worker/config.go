@@ -117,6 +117,9 @@ type Config struct {
 	// FileCacheBytes is the space above which the files and environments of jobs that have no task here are deleted.
 	// Default: a tenth of the disk.
 	FileCacheBytes int64
+	// HostCacheDir is an absolute directory, shared with the user's other workers, in which the files and environments
+	// of jobs outlast DataDir. Anything in it may be deleted. Default, and if it is unusable or full: DataDir has them.
+	HostCacheDir string
 	// SharesStoreDir says that the coordinator uses the checkpoints in DataDir too, and removes those of deleted jobs.
 	SharesStoreDir bool
 	// MountRoots are the absolute directories below which jobs may mount paths in their images. Default: none.

@@ -6,9 +6,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
 )
@@ -86,18 +90,42 @@ func (k *link) awaitConn(ctx context.Context) (conn grpc.ClientConnInterface, er
 	return conn, err
 }
 
-// readBlob reads a blob from the coordinator; it waits for a connection.
+// A blob of which a part has arrived is asked for resumeTries times without another byte. The pause doubles.
+const (
+	resumeTries   = 8
+	resumeBackoff = 50 * time.Millisecond
+)
+
+// readBlob reads a blob from the coordinator. It waits for a connection, and continues after a cut.
 func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) error) error {
+	var offset int64
+	for tries := 0; ; tries++ {
+		err := k.readBlobFrom(ctx, digest, offset, func(b []byte) error {
+			offset, tries = offset+int64(len(b)), 0
+			return write(b)
+		})
+		isCut := status.Code(err) == codes.Unavailable || status.Code(err) == codes.Canceled
+		if !isCut || offset == 0 || tries == resumeTries {
+			return err
+		}
+		if err := clock.Sleep(ctx, resumeBackoff<<tries); err != nil {
+			return err
+		}
+	}
+}
+
+func (k *link) readBlobFrom(ctx context.Context, digest []byte, offset int64, write func([]byte) error) error {
 	conn, err := k.awaitConn(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := volleyv1.NewBlobServiceClient(conn).GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
+	stream, err := volleyv1.NewBlobServiceClient(conn).GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest, Offset: offset})
 	if err != nil {
 		return err
 	}
+	var skipped int64 // an older coordinator sends the whole blob
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -106,7 +134,12 @@ func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) e
 		if err != nil {
 			return err
 		}
-		if err := write(m.GetData()); err != nil {
+		skip := min(max(offset-m.GetOffset()-skipped, 0), int64(len(m.GetData())))
+		skipped += skip
+		if skip == int64(len(m.GetData())) {
+			continue
+		}
+		if err := write(m.GetData()[skip:]); err != nil {
 			return err
 		}
 	}

@@ -94,7 +94,7 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 	}
 	for _, l := range sc.core.Ready() {
 		if j := l.Data.job; j != nil && !j.ready {
-			if w := j.InputWait(); w != nil {
+			if w := j.PreparationWait(now); w != nil {
 				found = append(found, &volleyv1.TaskWait{LeaseId: l.ID(), Job: j.Number, Wait: w})
 			}
 		}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	"github.com/volley-batch/volley/internal/sys/systemd"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -120,7 +121,7 @@ end. It exits when it is drained and at SIGHUP. --gossip and --http are off by d
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
 	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; used to report the cost of interruptions")
 	f.StringVar(&o.store, "store", "", "`directory`, s3://BUCKET/PREFIX or coordinator, for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, else coordinator with --launch, else a directory below --data)")
-	f.StringVar(&o.fileCache, "file-cache", "", "`size` above which files and environments that no task uses are deleted from --data, as in 50GiB (default: a tenth of the disk)")
+	f.StringVar(&o.fileCache, "file-cache", "", "`size` above which files and environments that no task uses are deleted from --data, or with --launch from ~/.cache/volley, as in 50GiB (default: a tenth of the disk)")
 	f.StringVar(&o.imageSpace, "image-space", "", "`size` above which container images that no job uses are deleted from --data, as in 200GiB (default: a fifth of the disk)")
 	f.StringArrayVar(&o.mountRoots, "allow-mount", nil, "`directory` of this node that jobs may mount in their images, with all below it; repeatable (default: none)")
 	f.StringVar(&o.blockCache, "checkpoint-cache", "", "`size` of the cache of restored checkpoints in --data, as in 50GiB; serves this worker and its peers (default: none)")
@@ -174,6 +175,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	}
 	if o.launch.id != "" && o.maxRuntime > 0 {
 		o.notices.End = allocationEnd(a.getenv, o.notices.End, time.Duration(o.maxRuntime))
+	}
+	if o.launch.id != "" && (!o.launch.inPod || a.getenv(hostcache.DirVariable) != "") { // a pod's home ends with it
+		c.HostCacheDir = hostcache.UserDir(a.getenv)
 	}
 	c.Notices = &o.notices
 	if c.Store, err = openStoreBeforeAdoption(ctx, a, &o, reloaded); err != nil {

@@ -257,7 +257,12 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 	if len(hidden) > 0 {
 		return request.ToStatus(fmt.Errorf("%w: %.32x is not a file of a job that you may read", blob.ErrNotFound, req.GetDigest()))
 	}
-	return s.sendBlob(stream.Context(), req.GetDigest(), 0, func(data []byte) error { return stream.Send(&volleyv1.GetBlobResponse{Data: data}) })
+	if req.GetOffset() < 0 {
+		return status.Errorf(codes.InvalidArgument, "offset: %d is negative", req.GetOffset())
+	}
+	return s.sendBlob(stream.Context(), req.GetDigest(), req.GetOffset(), func(data []byte) error {
+		return stream.Send(&volleyv1.GetBlobResponse{Data: data, Offset: req.GetOffset()})
+	})
 }
 
 // sendBlob calls send with the parts of a blob or an output, from an offset on.

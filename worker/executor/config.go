@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/apirelay"
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/core"
@@ -76,6 +77,7 @@ type Config struct {
 	BlockCache     int64
 	ImageBytes     int64
 	FileCacheBytes int64
+	HostCacheDir   string
 	SharesStoreDir bool
 	MountRoots     []string
 	InPod          bool
@@ -95,6 +97,10 @@ type Config struct {
 	BlockPeers checkpoint.Peers
 	Logger     *slog.Logger
 	Agent      Agent
+
+	// Set by Open. ownCache lies in DataDir. cache is the one in HostCacheDir, which falls back to ownCache, or else
+	// ownCache itself.
+	cache, ownCache *hostcache.Cache
 }
 
 // Agent is what running tasks need from the agent. All fields are required, and are called from many
@@ -157,3 +163,6 @@ func (c *Config) tasksHaveOtherUser() bool {
 func (c *Config) slotsHaveOwnUsers() bool {
 	return c.tasksHaveOtherUser() && (c.Sandbox.User.First == 0 || c.Sandbox.User.PerSlot())
 }
+
+// hasHostCache reports whether the files of jobs outlast the data directory.
+func (c *Config) hasHostCache() bool { return c.cache != c.ownCache }

@@ -43,6 +43,7 @@ type Job struct {
 	encoded     []byte
 	hasSpecFile atomic.Bool
 	warmHistory warmHistory
+	preparation preparation
 	downloads   transfers // of its inputs
 	partUploads transfers // a part may be that of several tasks
 	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
@@ -180,4 +181,9 @@ func (j *Job) InputWait() *volleyv1.Wait {
 		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_INPUTS, Detail: trouble}
 	}
 	return nil
+}
+
+// PreparationWait returns InputWait, or else how far the node is with preparing the job, or nil.
+func (j *Job) PreparationWait(now time.Time) *volleyv1.Wait {
+	return cmp.Or(j.InputWait(), j.preparation.currentWait(now))
 }

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -26,6 +27,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -42,6 +45,8 @@ import (
 const (
 	fetchTries   = 6
 	fetchBackoff = 200 * time.Millisecond // before the second try; it doubles
+	// fetchesAtOnce hides the round trips of small files.
+	fetchesAtOnce = 16
 
 	remoteShellName    = "volley" // in binDir
 	remoteShellCommand = remoteShellName + " rsh"
@@ -247,37 +252,74 @@ func inputsBelow(startSubdir string, inputs []*volleyv1.Input) []*volleyv1.Input
 // fetchInputs puts the inputs into the store and returns their paths. The caller releases them, unless
 // there is an error.
 func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j *Job) ([]string, error) {
-	files := make([]string, 0, len(inputs))
+	files := make([]string, len(inputs))
 	if len(inputs) == 0 {
 		return files, nil
 	}
-	tries, endTries := context.WithCancel(ctx)
-	defer endTries()
-	source := j.downloads.watchSource(tries, p.cfg.Agent.ReadBlob)
-	for i, in := range inputs {
-		var target string
-		err := stage.ValidateInput(in)
-		pause := fetchBackoff
-		for try := 1; err == nil; try++ {
-			target, err = p.stage.Fetch(ctx, in, source)
-			if err == nil || try == fetchTries || !isTransient(err) {
-				break
-			}
-			p.log.Warn("cannot fetch an input; trying again", "job", j.ID, "input", in.GetPath(), "error", err)
-			select {
-			case <-time.After(pause):
-				err = nil
-			case <-ctx.Done():
-				err = ctx.Err()
-			}
-			pause *= 2
-		}
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, explainLostInput(j.Spec, in, err)), p.stage.Release(inputs[:i]))
-		}
-		files = append(files, target)
+	release := p.stage.Reserve(ctx, inputs)
+	defer release()
+	var total int64
+	for _, in := range inputs {
+		total += bytesToFetch(in)
 	}
-	return files, nil
+	step := j.preparation.begin("fetching input files", total)
+	defer step.end()
+	group, tries := errgroup.WithContext(ctx)
+	group.SetLimit(fetchesAtOnce)
+	fetched := make([]*volleyv1.Input, len(inputs))
+	for i, in := range inputs {
+		group.Go(func() (err error) {
+			if files[i], err = p.fetchInput(tries, in, j, step); err != nil {
+				return explainLostInput(j.Spec, in, err)
+			}
+			fetched[i] = in
+			return nil
+		})
+	}
+	err := group.Wait()
+	if err == nil {
+		return files, nil
+	}
+	releaseErr := p.stage.Release(slices.DeleteFunc(fetched, func(in *volleyv1.Input) bool { return in == nil }))
+	if hostcache.IsNoSpace(err) {
+		err = p.cfg.cache.ExplainNoSpace(err, total)
+	}
+	return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, err), releaseErr)
+}
+
+// bytesToFetch is 0 for an input that is read in place, or whose size is not known.
+func bytesToFetch(in *volleyv1.Input) int64 {
+	if in.GetExternal() != "" {
+		return 0
+	}
+	return max(in.GetSize(), 0)
+}
+
+// fetchInput is fetchInputs for one input, whose bytes it adds to step.
+func (p *preparer) fetchInput(ctx context.Context, in *volleyv1.Input, j *Job, step *preparationStep) (string, error) {
+	read := j.downloads.watchSource(ctx, p.cfg.Agent.ReadBlob)
+	var counted int64
+	countUpTo := func(n int64) {
+		step.addBytes(n - counted)
+		counted = n
+	}
+	source := func(ctx context.Context, digest []byte, write func([]byte) error) error {
+		countUpTo(0)
+		return read(ctx, digest, func(b []byte) error {
+			countUpTo(counted + int64(len(b)))
+			return write(b)
+		})
+	}
+	for try := 1; ctx.Err() == nil; try++ {
+		path, err := p.stage.Fetch(ctx, in, source)
+		if err == nil || try == fetchTries || !isTransient(err) || ctx.Err() != nil {
+			countUpTo(max(counted, bytesToFetch(in)))
+			return path, err
+		}
+		p.log.Warn("cannot fetch an input; trying again", "job", j.ID, "input", in.GetPath(), "error", err)
+		_ = clock.Sleep(ctx, fetchBackoff<<(try-1)) // the loop ends with ctx
+	}
+	return "", ctx.Err()
 }
 
 // prepareScript prepares the `run` text of a job, if it has one. A text that is read from a file

@@ -118,6 +118,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	addSpareProc()
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
+	openCaches(p.ctx, p.cfg)
 	// Deal with the tasks of an earlier process first: they may hold a socket or write to a working directory.
 	box, err := openTaskSandbox(p.cfg)
 	if err != nil {
@@ -159,6 +160,9 @@ func Open(cfg Config) (p *Processes, err error) {
 	}
 	p.times, p.Archiver = output.NewTimekeeper(p.Output), p.newArchiver()
 	p.stage, err = stage.Open(p.cfg.path(blobsDir))
+	if err == nil && p.cfg.hasHostCache() {
+		p.stage.KeepIn(p.cfg.cache, p.log)
+	}
 	if err == nil {
 		p.fetched, err = openFetched(p.cfg, p.adopted)
 	}
@@ -173,7 +177,7 @@ func Open(cfg Config) (p *Processes, err error) {
 		p.sockets, err = tasksocket.OpenDir(p.cfg.SocketDir, p.cfg.path(socketsDir))
 	}
 	if err == nil {
-		p.readMonitor.Dir, p.readMonitor.DataDir = p.sockets.Path, p.cfg.DataDir
+		p.readMonitor.Dir, p.readMonitor.DataDir, p.readMonitor.CacheDir = p.sockets.Path, p.cfg.DataDir, p.cfg.cache.Dir()
 		var running []string
 		for _, x := range p.adopted {
 			p.sockets.Reserve(x.socket)
@@ -282,6 +286,7 @@ func (p *Processes) Run(ctx context.Context) {
 	wg.Go(func() { p.Cleaner.Run(ctx) })
 	wg.Go(func() { p.times.Run(ctx) })
 	wg.Go(func() { p.space.run(ctx) })
+	wg.Go(func() { p.space.trimCache(ctx) })
 	if p.Archiver != nil {
 		wg.Go(func() { p.Archiver.Run(ctx) })
 	}
@@ -300,6 +305,8 @@ func (p *Processes) Close() error {
 	p.Savers.Close()
 	p.cancel()
 	p.wg.Wait()
+	p.cfg.cache.Close()
+	p.cfg.ownCache.Close()
 	p.Cleaner.Flush()
 	p.watcher.Close()
 	p.readMonitor.Close()
@@ -390,6 +397,9 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 		p.space.evictCachesWhile(p.ctx, func(int64) bool { return true })
 		prep, err = p.prepareOnce(j)
 	}
+	if errors.Is(err, syscall.ENOSPC) {
+		p.space.yieldToFullDisk(p.ctx) // the files that did fit
+	}
 	// If the disk has filled up, wait for space instead of failing all tasks.
 	for errors.Is(err, syscall.ENOSPC) && p.Disk.IsFull() {
 		if !p.Disk.AwaitSpace(p.ctx) {
@@ -403,6 +413,7 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
 	}
 	p.Cleaner.Keep(j.Number)
+	p.space.noteJobHoldsEntries(j.Number)
 	p.space.notePrepared(prep)
 	if !ready(prep) && prep.err == nil {
 		// Forget was called before the inputs were known.

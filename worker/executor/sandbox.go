@@ -86,6 +86,9 @@ func openTaskSandbox(cfg *Config) (*taskSandbox, error) {
 func withDirectories(opts sandbox.Options, cfg *Config) sandbox.Options {
 	opts.Home, opts.Work, opts.Logger = cfg.DataDir, cfg.path(workDir), cfg.Logger
 	opts.Visible, opts.ReadOnly = []string{opts.Work}, []string{cfg.path(blobsDir)}
+	if cfg.hasHostCache() {
+		opts.ReadOnly = append(opts.ReadOnly, cfg.cache.Dir())
+	}
 	if cfg.RemoteShell != "" {
 		opts.ReadOnly = append(opts.ReadOnly, cfg.path(binDir))
 	}

@@ -5,6 +5,7 @@ package executor
 import (
 	"cmp"
 	"context"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/checkpoint"
@@ -23,6 +26,8 @@ import (
 
 const (
 	spaceCheckEvery = time.Second
+	// trimEvery is the longest time between two trims of Config.cache.
+	trimEvery = time.Hour
 	// measurePauseFactor is how many times as long as a measurement of the file cache took, the next one waits.
 	measurePauseFactor = 100
 	// Caches yield when less than so many times Config.MinFreeBytes is free, which is before tasks have to wait. What is
@@ -34,9 +39,9 @@ const (
 // spaceKeeper keeps the caches of a worker within their bounds, and has them yield to deleted jobs and to a full disk.
 // Nothing that a running or waiting task uses is removed. It is safe for concurrent use.
 type spaceKeeper struct {
-	p            *Processes
-	maxFileBytes int64
-	wake         chan struct{}
+	p              *Processes
+	maxFileBytes   int64
+	wake, wakeTrim chan struct{}
 	// mayBeOverBound is set when the file cache may have grown by other means than a transfer, or was too large.
 	mayBeOverBound atomic.Bool
 	// hasUnusedBlocks is about the worker's own store of checkpoints.
@@ -47,12 +52,13 @@ type spaceKeeper struct {
 	slots []*workdir.Slot
 	// adoptedFiles are held, by job, since tasks of an earlier process use them before their job is prepared again.
 	adoptedFiles map[uint64][]*volleyv1.Input
+	unprepared   map[uint64]bool // those of these jobs that are not prepared again yet
 }
 
 func newSpaceKeeper(p *Processes) *spaceKeeper {
 	return &spaceKeeper{
 		p: p, maxFileBytes: cmp.Or(p.cfg.FileCacheBytes, defaultFileCacheBytes(p.cfg.DataDir)),
-		wake: make(chan struct{}, 1), adoptedFiles: map[uint64][]*volleyv1.Input{},
+		wake: make(chan struct{}, 1), wakeTrim: make(chan struct{}, 1), adoptedFiles: map[uint64][]*volleyv1.Input{}, unprepared: map[uint64]bool{},
 	}
 }
 
@@ -89,6 +95,7 @@ func (k *spaceKeeper) holdAdoptedFiles(job *volleyv1.WorkerJob, tasks []*Adopted
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.adoptedFiles[job.GetJob()] = append(k.adoptedFiles[job.GetJob()], files...)
+	k.unprepared[job.GetJob()] = true
 }
 
 // takeAdoptedFiles returns the files for the caller to release.
@@ -97,6 +104,7 @@ func (k *spaceKeeper) takeAdoptedFiles(job uint64) []*volleyv1.Input {
 	defer k.mu.Unlock()
 	files := k.adoptedFiles[job]
 	delete(k.adoptedFiles, job)
+	delete(k.unprepared, job)
 	return files
 }
 
@@ -104,6 +112,10 @@ func (k *spaceKeeper) takeAdoptedFiles(job uint64) []*volleyv1.Input {
 func (k *spaceKeeper) notePrepared(prep *Prepared) {
 	if prep.uv != nil {
 		k.mayBeOverBound.Store(true)
+	}
+	select {
+	case k.wakeTrim <- struct{}{}:
+	default:
 	}
 	if prep.HoldsFiles() {
 		select {
@@ -129,7 +141,7 @@ func (k *spaceKeeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if now := k.p.stage.Transfers(); k.maxFileBytes > 0 && time.Now().After(nextMeasurement) && (now != transfers || k.mayBeOverBound.Load()) {
+		if now := k.p.stage.Transfers() + k.p.cfg.ownCache.Builds(); k.maxFileBytes > 0 && time.Now().After(nextMeasurement) && (now != transfers || k.mayBeOverBound.Load()) {
 			transfers = now
 			k.mayBeOverBound.Store(false)
 			isOver := false
@@ -142,6 +154,61 @@ func (k *spaceKeeper) run(ctx context.Context) {
 			k.mayBeOverBound.CompareAndSwap(false, isOver)
 		}
 	}
+}
+
+// trimCache blocks until ctx ends. It begins only when a job holds its files, which a trim before might evict.
+func (k *spaceKeeper) trimCache(ctx context.Context) {
+	cfg := k.p.cfg
+	for {
+		select {
+		case <-k.wakeTrim:
+		case <-time.After(trimEvery):
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		if cfg.Launched {
+			hostcache.TrimPrograms(cfg.RemoteShell)
+		}
+		if cfg.hasHostCache() {
+			isOver := cfg.cache.Trim(ctx, cfg.FileCacheBytes)
+			if isOver && cfg.Agent.ReleaseIdleJobs != nil {
+				cfg.Agent.ReleaseIdleJobs(math.MaxInt)
+				cfg.cache.Trim(ctx, cfg.FileCacheBytes)
+			}
+		} else if !k.hasAdoptedJobs() {
+			cfg.ownCache.Trim(ctx, math.MaxInt64) // by age: run keeps the bound
+		}
+		_ = clock.Sleep(ctx, max(spaceCheckEvery, min(trimEvery, measurePauseFactor*time.Since(began)))) // the loop ends with ctx
+	}
+}
+
+// hasAdoptedJobs reports whether tasks may use entries of the cache that only an earlier process has held.
+func (k *spaceKeeper) hasAdoptedJobs() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.unprepared) > 0
+}
+
+// noteJobHoldsEntries is called when a job is prepared, and so holds what its adopted tasks use.
+func (k *spaceKeeper) noteJobHoldsEntries(job uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.unprepared, job)
+}
+
+// evictEntriesOrJobs evicts up to n unused entries of the worker's own cache, or else releases the files of n idle
+// jobs. It reports whether there were any.
+func (k *spaceKeeper) evictEntriesOrJobs(n int) bool {
+	release := k.p.cfg.Agent.ReleaseIdleJobs
+	return k.evictOwnEntries(n) > 0 || release != nil && release(n) > 0
+}
+
+func (k *spaceKeeper) evictOwnEntries(n int) int {
+	if k.hasAdoptedJobs() {
+		return 0
+	}
+	return k.p.cfg.ownCache.EvictOldest(k.p.ctx, n)
 }
 
 // evictFilesWhile removes the files that earlier processes have fetched, and then those of jobs without tasks here, the
@@ -157,7 +224,7 @@ func (k *spaceKeeper) evictFilesWhile(isShort func() bool) {
 		if n := min(step, len(unused)); n > 0 {
 			k.sweepUnusedFiles(unused[n-1].Add(time.Nanosecond))
 			unused = unused[n:]
-		} else if release := k.p.cfg.Agent.ReleaseIdleJobs; release == nil || release(step) == 0 {
+		} else if !k.evictEntriesOrJobs(step) {
 			return
 		}
 		if !isShort() {
@@ -195,6 +262,9 @@ func (k *spaceKeeper) yieldToFullDisk(ctx context.Context) {
 func (k *spaceKeeper) evictCachesWhile(ctx context.Context, isShort func(factor int64) bool) {
 	k.dropCopiesOfSlots()
 	k.evictFilesWhile(func() bool { return isShort(lowSpaceFactor) })
+	if k.p.cfg.hasHostCache() {
+		k.p.cfg.cache.YieldSpace(ctx, lastSpaceFactor*k.p.cfg.MinFreeBytes)
+	}
 	k.p.Savers.EvictCachedBlocks(func(string) bool { return isShort(lowSpaceFactor) })
 	if isShort(lastSpaceFactor) && k.p.cfg.Retention >= 0 {
 		if removed := k.p.Cleaner.RemoveForgotten(time.Now()); len(removed) > 0 {
@@ -215,6 +285,7 @@ func (k *spaceKeeper) evictFilesOfJobs(jobs []uint64) {
 	}
 	k.dropCopiesOfSlots()
 	k.sweepUnusedFiles(time.Now())
+	k.evictOwnEntries(math.MaxInt)
 	k.p.Savers.EvictCachedBlocks(func(job string) bool { return gone[job] })
 }
 

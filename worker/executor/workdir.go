@@ -50,7 +50,7 @@ func RemoveUnneeded(data string, unneeded func(jobs []uint64) []uint64) (err err
 	defer func() { err = errors.Join(err, out.Close()) }()
 	cache, err := stage.Open(filepath.Join(data, blobsDir))
 	if err == nil {
-		err = cache.Sweep(time.Now())
+		err = errors.Join(cache.Sweep(time.Now()), stage.RemoveAll(ownCacheDir(data)))
 	}
 	return errors.Join(err, retention.RemoveUnneeded(out, filepath.Join(data, workDir), unneeded))
 }

@@ -8,8 +8,11 @@
 //
 // A file is fetched once however many jobs and tasks use it. Fetch blocks until it is complete and
 // verified; concurrent callers share one transfer. A file gets its name by an atomic rename and never
-// changes afterwards. Files are not synced: after a power cut a truncated one is detected by its size and
-// fetched again.
+// changes afterwards. Files are not synced: one is verified again at its first use after a reboot, and if its
+// mode or time shows that a task has written to it.
+//
+// The directory of a launched worker ends with the worker. After Store.KeepIn, content goes into the user's cache on
+// the host instead, and into the store's directory only if that cache is full or broken.
 //
 // An archive is unpacked once, during the download, for all tasks and users of the node: a virtual
 // environment has ten thousand files that nobody changes. Tasks get one link to it. Hard-linking each
@@ -31,7 +34,7 @@
 // its target (macOS), each task gets its own copies.
 //
 // Files share their blocks with the store where the file system can (XFS, Btrfs). Those above
-// 64 MiB are links into the store, to be read only; clients send none that large.
+// 64 MiB are links into the store, to be read only.
 //
 // Files keep their modification times, to the millisecond: see fileTime. Compiled Python modules
 // (__pycache__) stay for the next task of the job in the slot, and are no result.

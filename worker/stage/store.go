@@ -4,6 +4,7 @@ package stage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,15 +12,17 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/bootid"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,11 +36,14 @@ type Source func(ctx context.Context, digest []byte, write func([]byte) error) e
 type Store struct {
 	dir  string
 	boot string // boot ID, a part of the names of unpacked archives
+	// lasting is tried before dir. nil: there is none.
+	lasting *lastingFiles
 
 	mu        sync.Mutex
 	fetching  map[string]chan struct{} // closed when that transfer has ended
 	refCounts map[string]int           // references, by file name
-	transfers int                      // that have succeeded
+
+	transfers atomic.Int64 // that have succeeded
 }
 
 // Open opens the store in dir, which it makes when missing. What an earlier
@@ -67,6 +73,33 @@ func Open(dir string) (*Store, error) {
 	}
 	return s, nil
 }
+
+// KeepIn makes the store put what it fetches into a cache that outlasts it, as far as there is room. It must be
+// called before the first Fetch.
+func (s *Store) KeepIn(cache *hostcache.Cache, log *slog.Logger) {
+	s.lasting = &lastingFiles{cache: cache, log: log, held: map[string]heldContent{}}
+}
+
+// Reserve keeps what the cache has of the inputs from eviction until release is called. Fetch is cheaper meanwhile.
+func (s *Store) Reserve(ctx context.Context, inputs []*volleyv1.Input) (release func()) {
+	if s.lasting == nil {
+		return func() {}
+	}
+	var names []string
+	for _, in := range inputs {
+		if hasStoredContent(in) && !in.GetArchive() {
+			name, _ := s.contentName(in)
+			names = append(names, name)
+		}
+	}
+	if err := s.lasting.cache.Hold(ctx, kindFiles, names...); err != nil {
+		return func() {} // Fetch meets the error too
+	}
+	return func() { s.lasting.cache.Release(kindFiles, names...) }
+}
+
+// CacheDir is a directory in that of a store which the store leaves alone.
+const CacheDir = "cache"
 
 // partialMarker is in the names of files and directories that are not complete; also in atomicfile.Prefix.
 const partialMarker = ".part"
@@ -123,26 +156,7 @@ const UnknownSize = -1
 // PathOf returns where the content of a file is after Fetch, also that by an earlier process.
 func (s *Store) PathOf(in *volleyv1.Input) string {
 	file, _ := s.contentName(in)
-	return filepath.Join(s.dir, file)
-}
-
-// isWhole reports whether a file in the store has all the content of an input; a crash of the machine may have
-// cut it short. Called under mu.
-func (s *Store) isWhole(in *volleyv1.Input, file string, size int64) bool {
-	if in.GetSize() != UnknownSize {
-		return size == in.GetSize()
-	}
-	if s.refCounts[file] > 0 {
-		return true
-	}
-	f, err := os.Open(filepath.Join(s.dir, file))
-	if err != nil {
-		return false
-	}
-	defer f.Close() // only read
-	sum := sha256.New()
-	_, err = io.Copy(sum, f)
-	return err == nil && string(sum.Sum(nil)) == string(in.GetDigest())
+	return cmp.Or(s.lasting.pathOf(file), filepath.Join(s.dir, file))
 }
 
 // Fetch downloads an input unless it is in the store, and adds a reference to it. It returns the path of
@@ -165,59 +179,65 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 		return filepath.FromSlash(in.GetLink()), nil
 	}
 	file, inner := s.contentName(in)
-	path := filepath.Join(s.dir, file)
-	for {
-		s.mu.Lock()
-		if info, err := os.Stat(path); err == nil && (info.IsDir() || s.isWhole(in, file, info.Size())) {
-			s.refCounts[file]++
-			s.mu.Unlock()
-			return filepath.Join(path, inner), nil
-		}
-		other := s.fetching[file]
-		if other == nil {
-			done := make(chan struct{})
-			s.fetching[file] = done
-			s.mu.Unlock()
-			transfer := s.fetchFile
-			if in.GetArchive() {
-				transfer = s.fetchArchive
-			}
-			err := transfer(ctx, in, path, source)
-			s.mu.Lock()
-			delete(s.fetching, file)
-			if err == nil {
-				s.refCounts[file]++
-				s.transfers++
-			}
-			s.mu.Unlock()
-			close(done)
-			if err != nil {
-				return "", fmt.Errorf("input %q: %w", in.GetPath(), err)
-			}
-			return filepath.Join(path, inner), nil
-		}
+	endFetch, err := s.beginFetch(ctx, file)
+	if err != nil {
+		return "", fmt.Errorf("input %q: %w", in.GetPath(), err)
+	}
+	defer endFetch()
+	isNew := false
+	path, err := s.provide(ctx, in, file, func(ctx context.Context, digest []byte, write func([]byte) error) error {
+		isNew = true
+		return source(ctx, digest, write)
+	})
+	if isNew && err == nil {
+		s.transfers.Add(1)
+	}
+	if err != nil {
+		return "", errors.Join(fmt.Errorf("input %q: %w", in.GetPath(), err), s.Release([]*volleyv1.Input{in}))
+	}
+	return filepath.Join(path, inner), nil
+}
+
+// beginFetch waits until nobody else fetches a file, and adds a reference to it.
+func (s *Store) beginFetch(ctx context.Context, file string) (end func(), _ error) {
+	s.mu.Lock()
+	for other := s.fetching[file]; other != nil; other = s.fetching[file] {
 		s.mu.Unlock()
 		select {
 		case <-other:
 		case <-ctx.Done():
-			return "", fmt.Errorf("input %q: %w", in.GetPath(), ctx.Err())
+			return nil, ctx.Err()
 		}
+		s.mu.Lock()
 	}
+	defer s.mu.Unlock()
+	s.fetching[file] = make(chan struct{})
+	s.refCounts[file]++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		close(s.fetching[file])
+		delete(s.fetching, file)
+	}, nil
 }
 
-func (s *Store) fetchFile(ctx context.Context, in *volleyv1.Input, path string, source Source) error {
-	f, err := atomicfile.Create(path, 0o600)
-	if err != nil {
-		return err
+// provide returns the path of an input's content, which it downloads if need be.
+func (s *Store) provide(ctx context.Context, in *volleyv1.Input, file string, source Source) (path string, err error) {
+	path = filepath.Join(s.dir, file)
+	if checkContent(in, path) {
+		return path, nil
 	}
-	defer f.Discard()
-	if err := copyAndVerify(ctx, in, f, source); err != nil {
-		return err
+	if s.lasting != nil {
+		if kept, err := s.lasting.provide(ctx, in, file, source); !errors.Is(err, errNotKept) {
+			return kept, err
+		}
 	}
-	if err := f.Chmod(modeOf(in)); err != nil {
-		return err
+	if in.GetArchive() {
+		err = s.fetchArchive(ctx, in, path, source)
+	} else {
+		err = fetchFile(ctx, in, path, source)
 	}
-	return f.CommitNoSync()
+	return path, err
 }
 
 // copyAndVerify writes the content of an input to w, and returns ErrCorrupt if it does not match its
@@ -241,7 +261,8 @@ func copyAndVerify(ctx context.Context, in *volleyv1.Input, w io.Writer, source 
 	return nil
 }
 
-// Release drops one reference to each input, and removes the files that have none left.
+// Release drops one reference to each input, and removes the files that have none left, except for those in
+// the cache of KeepIn.
 func (s *Store) Release(inputs []*volleyv1.Input) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,6 +276,7 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 			continue
 		}
 		delete(s.refCounts, file)
+		s.lasting.release(file)
 		if err := s.removeContent(file); err != nil {
 			errs = append(errs, err)
 		}
@@ -274,7 +296,7 @@ func (s *Store) Sweep(before time.Time) error {
 	var errs []error
 	for _, e := range entries {
 		info, err := e.Info()
-		if err != nil || s.refCounts[e.Name()] > 0 || s.fetching[e.Name()] != nil || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
+		if err != nil || s.refCounts[e.Name()] > 0 || e.Name() == CacheDir || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
 			continue
 		}
 		errs = append(errs, s.removeContent(e.Name()))
@@ -306,17 +328,13 @@ func (s *Store) Hold(inputs []*volleyv1.Input) {
 }
 
 // Transfers returns how many files this process has added to the store.
-func (s *Store) Transfers() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.transfers
-}
+func (s *Store) Transfers() int { return int(s.transfers.Load()) }
 
 // UnusedTimes returns when the files that no job uses were fetched, ascending. See Sweep.
 func (s *Store) UnusedTimes() (times []time.Time) {
 	entries, _ := os.ReadDir(s.dir) // Sweep reports it
 	s.mu.Lock()
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return s.refCounts[e.Name()] > 0 })
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return s.refCounts[e.Name()] > 0 || e.Name() == CacheDir })
 	s.mu.Unlock()
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
@@ -370,9 +388,16 @@ func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path strin
 			err = errors.Join(err, RemoveAll(part))
 		}
 	}()
-	_, name := s.unpackedName(in)
-	dir := filepath.Join(part, name)
-	if err := errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(part, 0o755)); err != nil {
+	if err := downloadArchive(ctx, in, part, source); err != nil {
+		return err
+	}
+	return os.Rename(part, path)
+}
+
+// downloadArchive unpacks an archive into a directory of parent that is named like the input.
+func downloadArchive(ctx context.Context, in *volleyv1.Input, parent string, source Source) error {
+	dir := filepath.Join(parent, filepath.Base(filepath.FromSlash(in.GetPath())))
+	if err := cmp.Or(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(parent, 0o755)); err != nil {
 		return err
 	}
 	r, w := io.Pipe()
@@ -382,13 +407,10 @@ func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path strin
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
-	err = copyAndVerify(ctx, in, w, source)
+	err := copyAndVerify(ctx, in, w, source)
 	_ = w.CloseWithError(err) // it never fails
 	if uerr := <-unpacked; uerr != nil && (err == nil || errors.Is(err, uerr)) {
 		return uerr
 	}
-	if err != nil {
-		return err
-	}
-	return os.Rename(part, path)
+	return err
 }

@@ -13,6 +13,8 @@ type Monitor struct {
 	Dir string
 	// DataDir is the worker's own. Nothing in it is a user's file, except in the task's directory.
 	DataDir string
+	// CacheDir has the inputs and environments of jobs, and counts as a part of DataDir. It may be empty.
+	CacheDir string
 
 	watch    folderWatch
 	hookOnce sync.Once

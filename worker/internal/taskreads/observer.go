@@ -125,7 +125,7 @@ func (o *Observer) collectUses(goesOn bool) {
 }
 
 // places has the folders by which the hook's paths are named. Python sees them as written, or without links.
-type places struct{ task, data, project [2]string }
+type places struct{ task, data, cache, project [2]string }
 
 func withRealPath(dir string) [2]string {
 	real, _ := filepath.EvalSymlinks(dir) // empty if it is not on this node
@@ -148,7 +148,7 @@ func (o *Observer) readHookLog() bool {
 			o.job.addUse(reads.PluginModule, reads.Module, 0)
 		default:
 			if at == nil {
-				at = &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(sharding.StartDir(o.job.spec))}
+				at = &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(o.monitor.CacheDir), withRealPath(sharding.StartDir(o.job.spec))}
 			}
 			o.addPathRecord(record, at)
 		}
@@ -163,7 +163,7 @@ func (o *Observer) nameOf(abs string, at *places) (name string, isCopy bool) {
 		return name, true
 	}
 	for i, data := range at.data {
-		if _, ok := relativeTo(abs, data, o.monitor.Dir); ok {
+		if _, ok := relativeTo(abs, data, at.cache[i], o.monitor.Dir); ok {
 			if hasCopy { // such as ../data/x.csv
 				name, _ = filepath.Rel(at.task[i], abs)
 			}
