@@ -35,9 +35,12 @@ type Sbatch struct {
 	// JobSpec.workdir is where sbatch would start, and was not asked for.
 	ImpliedWorkdir bool `protobuf:"varint,4,opt,name=implied_workdir,json=impliedWorkdir,proto3" json:"implied_workdir,omitempty"`
 	// From the script's first line, as -l. It follows the first word of `command`.
-	ShellOption   string `protobuf:"bytes,5,opt,name=shell_option,json=shellOption,proto3" json:"shell_option,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ShellOption string `protobuf:"bytes,5,opt,name=shell_option,json=shellOption,proto3" json:"shell_option,omitempty"`
+	// The time of an allocation is that of the script, so a task that has had all
+	// of it fails instead of starting again.
+	FailsAtTimeLimit bool `protobuf:"varint,6,opt,name=fails_at_time_limit,json=failsAtTimeLimit,proto3" json:"fails_at_time_limit,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Sbatch) Reset() {
@@ -105,17 +108,25 @@ func (x *Sbatch) GetShellOption() string {
 	return ""
 }
 
+func (x *Sbatch) GetFailsAtTimeLimit() bool {
+	if x != nil {
+		return x.FailsAtTimeLimit
+	}
+	return false
+}
+
 var File_volley_v1_sbatch_proto protoreflect.FileDescriptor
 
 const file_volley_v1_sbatch_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/sbatch.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xdf\x01\n" +
+	"\x16volley/v1/sbatch.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x94\x02\n" +
 	"\x06Sbatch\x12+\n" +
 	"\x0eown_allocation\x18\x01 \x01(\bB\x04\x80\xd3\x18\tR\rownAllocation\x12*\n" +
 	"\x0eranks_per_node\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\franksPerNode\x12$\n" +
 	"\vown_job_ids\x18\x03 \x01(\bB\x04\x80\xd3\x18\tR\townJobIds\x12-\n" +
 	"\x0fimplied_workdir\x18\x04 \x01(\bB\x04\x80\xd3\x18\tR\x0eimpliedWorkdir\x12'\n" +
-	"\fshell_option\x18\x05 \x01(\tB\x04\x80\xd3\x18\tR\vshellOptionB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\fshell_option\x18\x05 \x01(\tB\x04\x80\xd3\x18\tR\vshellOption\x123\n" +
+	"\x13fails_at_time_limit\x18\x06 \x01(\bB\x04\x80\xd3\x18\tR\x10failsAtTimeLimitB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_sbatch_proto_rawDescOnce sync.Once
