@@ -39,8 +39,10 @@ type Sbatch struct {
 	// The time of an allocation is that of the script, so a task that has had all
 	// of it fails instead of starting again.
 	FailsAtTimeLimit bool `protobuf:"varint,6,opt,name=fails_at_time_limit,json=failsAtTimeLimit,proto3" json:"fails_at_time_limit,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// What the #SBATCH lines set, as NAME=VALUE. JobSpec.env wins.
+	Env           []string `protobuf:"bytes,7,rep,name=env,proto3" json:"env,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sbatch) Reset() {
@@ -115,18 +117,26 @@ func (x *Sbatch) GetFailsAtTimeLimit() bool {
 	return false
 }
 
+func (x *Sbatch) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
 var File_volley_v1_sbatch_proto protoreflect.FileDescriptor
 
 const file_volley_v1_sbatch_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/sbatch.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x94\x02\n" +
+	"\x16volley/v1/sbatch.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xac\x02\n" +
 	"\x06Sbatch\x12+\n" +
 	"\x0eown_allocation\x18\x01 \x01(\bB\x04\x80\xd3\x18\tR\rownAllocation\x12*\n" +
 	"\x0eranks_per_node\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\franksPerNode\x12$\n" +
 	"\vown_job_ids\x18\x03 \x01(\bB\x04\x80\xd3\x18\tR\townJobIds\x12-\n" +
 	"\x0fimplied_workdir\x18\x04 \x01(\bB\x04\x80\xd3\x18\tR\x0eimpliedWorkdir\x12'\n" +
 	"\fshell_option\x18\x05 \x01(\tB\x04\x80\xd3\x18\tR\vshellOption\x123\n" +
-	"\x13fails_at_time_limit\x18\x06 \x01(\bB\x04\x80\xd3\x18\tR\x10failsAtTimeLimitB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x13fails_at_time_limit\x18\x06 \x01(\bB\x04\x80\xd3\x18\tR\x10failsAtTimeLimit\x12\x16\n" +
+	"\x03env\x18\a \x03(\tB\x04\x80\xd3\x18\tR\x03envB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_sbatch_proto_rawDescOnce sync.Once
