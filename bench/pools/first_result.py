@@ -2,16 +2,15 @@
 """Times one task on an empty pool, from the start of the user's command until the task has run, and until its exit."""
 
 import argparse
-import contextlib
+import importlib
 import os
+import shlex
 import shutil
-import socket
 import statistics
 import subprocess
 import sys
-import tempfile
+import sysconfig
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,42 +20,25 @@ DASK = """
 import time
 from dask_jobqueue import SLURMCluster
 from distributed import Client
-options = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
+options = {"interface": "eth0", "dashboard_address": "127.0.0.1:0"}
 with SLURMCluster(cores=1, memory="1GiB", scheduler_options=options) as cluster, Client(cluster) as client:
     cluster.scale(1)
     print(client.submit(time.time).result())
 """
 
 
-@contextlib.contextmanager
-def start_testbed(kind: str) -> Iterator[Path]:
-    with contextlib.ExitStack() as sockets:
-        ports = [str(sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]) for _ in range(3)]
-    with tempfile.TemporaryDirectory() as folder:
-        command = [str(ROOT / "internal/testing/hoststest/testbed.sh"), kind, folder, *ports]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as servers:
-            assert servers.stdout
-            while (line := servers.stdout.readline()) != "\n":
-                if not line:
-                    sys.exit(f"{kind} has not started")
-                name, _, value = line.strip().partition("=")
-                os.environ[name] = value
-            yield Path(folder)
-
-
-def measure(volley: str, pool: str | None) -> tuple[float, float]:
-    """Returns both times in seconds; without a pool, those of Dask."""
-    time.sleep(3)  # Slurm's batch_sched_delay would count against whoever comes next
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "job.yaml").write_text("run: date +%s.%N\n")
-        on = f"{pool} --worker-arg=--notices=none --worker-arg=--task-user=none"
-        command = [volley, "run", "job.yaml", "-o", "name", "--on", on] if pool else [sys.executable, "-c", DASK]
-        began = time.time()
-        output = subprocess.check_output(command, cwd=folder, timeout=300)
-        ended = time.time()
-        if pool:
-            output = subprocess.check_output([volley, "logs", "1"], cwd=folder)
-        return float(output) - began, ended - began
+def measure(shell: list[str], volley: str, pool: str | None) -> tuple[float, float]:
+    """Returns both times in seconds; without a pool, those of Dask. The shell runs in a folder on the user's machine."""
+    if pool:
+        command = [volley, "run", "job.yaml", "-o", "name", "--on", f"{pool} --worker-arg=--notices=none"]
+    else:
+        command = ["env", "PYTHONPATH=/home/packages", "python3", "-c", DASK]
+    script = f"""cd "$(mktemp -d -p .)"; echo 'run: date +%s.%N' > job.yaml
+        date +%s.%N; {shlex.join(command)} > .out; date +%s.%N
+        {shlex.join([volley, "logs", "1"]) if pool else "cat .out"}"""
+    time.sleep(3)  # the end of one job of Slurm would count against the next
+    began, ended, ran = map(float, subprocess.check_output([*shell, "sh", "-ec", script], timeout=300).split())
+    return ran - began, ended - began
 
 
 def main() -> None:
@@ -64,12 +46,25 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--volley", default=str(ROOT / "bin/volley"))
     args = parser.parse_args()
-    pools = {"SSH, with the copy": "ssh:gpu1", "SSH": "ssh:gpu1", "Slurm": "slurm --join 127.0.0.1", "Dask-jobqueue on Slurm": None}
+    sys.path.append(str(ROOT / "internal/testing/hoststest"))
     rounds = []
-    with start_testbed("ssh") as hosts, start_testbed("slurm"):
+    with importlib.import_module("hosts").Lab() as lab:
+        lab.add_host("gpu1")
+        lab.add_slurm("login")
+        os.environ.update(lab.env)
+        login = lab.hosts["login"]
+        shutil.copy(args.volley, login.path("/home/volley"))
+        shutil.copytree(sysconfig.get_path("purelib"), login.path("/home/packages"))  # Dask, for the system's Python
+        by_ssh = (["env", f"--chdir={lab.dir}"], os.path.abspath(args.volley), "ssh:gpu1")
+        pools: dict[str, tuple[list[str], str, str | None]] = {
+            "SSH, with the copy": by_ssh,
+            "SSH": by_ssh,
+            "Slurm": (login.enter_as_user(), "/home/volley", "slurm"),
+            "Dask-jobqueue on Slurm": (login.enter_as_user(), "", None),
+        }
         for _ in range(args.rounds):
-            shutil.rmtree(hosts / "home/.cache", ignore_errors=True)
-            rounds.append([measure(args.volley, pool) for pool in pools.values()])
+            shutil.rmtree(lab.hosts["gpu1"].path("/home/lab/.cache"), ignore_errors=True)
+            rounds.append([measure(*pool) for pool in pools.values()])
     print("| median (range) | first task has run | command has exited |\n|---|---|---|")
     for name, times in zip(pools, zip(*rounds)):
         print(f"| {name} |", *(f"{statistics.median(t):.1f} s ({min(t):.1f} to {max(t):.1f}) |" for t in zip(*times)))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The same calls against `volley dev`, a cluster, and SSH hosts."""
 
+import importlib
 import socket
 import subprocess
 import sys
@@ -55,11 +56,11 @@ def test_cluster():
 
 
 def test_ssh(monkeypatch):
-    script = Path(__file__).parents[2] / "internal/testing/hoststest/testbed.sh"
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        running("bash", script, "ssh", folder, free_port(), free_port(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as hosts,
-    ):
-        monkeypatch.setenv(*hosts.stdout.readline().strip().split("=", 1))
-        assert run_and_get_node("ssh:gpu1 --worker-arg=--notices=none") != socket.gethostname()
-        hosts.communicate()
+    monkeypatch.syspath_prepend(Path(__file__).parents[2] / "internal/testing/hoststest")
+    hosts = importlib.import_module("hosts")
+    if missing := hosts.find_missing():
+        pytest.skip(missing)
+    with hosts.Lab() as lab:
+        lab.add_host("gpu1")
+        monkeypatch.setenv("PATH", lab.env["PATH"])
+        assert run_and_get_node("ssh:gpu1 --worker-arg=--notices=none").startswith("gpu1")

@@ -53,15 +53,6 @@ func newBackend(t *testing.T, open func(provider.Config) (provider.Provider, err
 	}
 }
 
-func enterTestbed(t *testing.T, kind string) *hoststest.Testbed {
-	bed := hoststest.Start(t, kind)
-	for _, variable := range bed.Env {
-		name, value, _ := strings.Cut(variable, "=")
-		t.Setenv(name, value)
-	}
-	return bed
-}
-
 func wantError(t *testing.T, err, kind error, part string) {
 	t.Helper()
 	if err == nil || kind != nil && !errors.Is(err, kind) || !strings.Contains(err.Error(), part) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/pilot"
+	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -48,12 +49,32 @@ func testPilots(t *testing.T, b Backend, waiting *volleyv1.Provider, reason stri
 	}
 }
 
+// enterLoginNode lets this process act as if on a login node: Slurm's commands run there, and the
+// folder that it returns has the same path on the nodes.
+func enterLoginNode(t *testing.T) (shared string) {
+	lab := hoststest.New(t)
+	login := lab.AddSlurm("login")
+	shared = lab.Dir + "/shared"
+	must(t, os.Symlink(login.Path("/home"), shared))
+	for _, node := range []string{"n1", "n2"} {
+		lab.Host(node).RunAsRoot("mkdir -p " + lab.Dir + "; ln -s /home " + shared)
+	}
+	for name := range strings.FieldsSeq("sbatch sinfo squeue scancel") {
+		writeProgram(t, lab.Dir+"/bin/"+name, "#!/bin/sh\nexec "+strings.Join(login.CommandAsRoot(name).Args, " ")+` "$@"`)
+	}
+	t.Setenv("PATH", lab.Dir+"/bin:"+os.Getenv("PATH"))
+	t.Setenv("SLURM_CONF", "/etc/slurm/slurm.conf")
+	t.Setenv("XDG_CACHE_HOME", shared)
+	return shared
+}
+
 func TestSlurm(t *testing.T) {
-	enterTestbed(t, "slurm")
+	b := newBackend(t, pilot.New, slurmSettings(""), slurmSettings("-p short -t 11"))
+	b.Settings.Binary = writeProgram(t, enterLoginNode(t)+"/my volley", fakeWorker)
 	for name, value := range map[string]string{"SLURM_MEM_PER_CPU": "9999", "SBATCH_ARRAY_INX": "1-3", "SQUEUE_PARTITION": "short", "SLURM_TIME_FORMAT": "relative"} {
 		t.Setenv(name, value)
 	}
-	testPilots(t, newBackend(t, pilot.New, slurmSettings(""), slurmSettings("-p short -t 11")), slurmSettings("--begin=2036-01-01T10:00"), "BeginTime")
+	testPilots(t, b, slurmSettings("--begin=2036-01-01T10:00"), "BeginTime")
 	_, err := openPilots(t, slurmSettings("-p gpu")).Offers(t.Context())
 	wantError(t, err, provider.ErrSettings, "main, short")
 }

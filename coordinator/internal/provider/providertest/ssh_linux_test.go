@@ -39,10 +39,11 @@ func serveName(t *testing.T, name string) string {
 	return l.Addr().String()
 }
 
-func awaitTunnel(t *testing.T, socket, name string) {
+func awaitTunnel(t *testing.T, host *hoststest.Host, socket, name string) {
 	t.Helper()
 	waittest.Until(t, "a tunnel to "+name, func() bool {
-		conn, err := net.Dial("unix", socket)
+		session, _ := os.Readlink(socket) // without it, the dial fails
+		conn, err := net.Dial("unix", host.Path(session))
 		if err != nil {
 			return false
 		}
@@ -53,9 +54,15 @@ func awaitTunnel(t *testing.T, socket, name string) {
 }
 
 func TestSSH(t *testing.T) {
-	bed := enterTestbed(t, "ssh")
+	// The hosts share a home and greet noisily, and gpu2 is behind gpu1.
+	lab := hoststest.New(t)
+	t.Setenv("PATH", lab.Dir+"/bin:"+os.Getenv("PATH"))
+	gpu1 := lab.AddHost("gpu1")
+	gpu2 := lab.AddHostSharingHome("gpu2", gpu1)
+	gpu1.WriteFile(hoststest.Home+"/.bashrc", `printf Welcome; echo "stty: not a terminal" >&2`)
+	must(t, os.WriteFile(lab.SSHConfig, []byte("Host gpu2\nProxyJump gpu1\nHostName gpu2\nPort 22\n"), 0o600))
 	// The suite goes through the user's open masters, without which it could not log in.
-	control := "-oControlPath=" + bed.Dir + "/master-%n"
+	control := "-oControlPath=" + lab.Dir + "/master-%n"
 	for _, host := range []string{"gpu1", "gpu2"} {
 		must(t, exec.Command("ssh", control, "-MNf", host).Run())
 		t.Cleanup(func() { must(t, exec.Command("ssh", control, "-O", "exit", host).Run()) })
@@ -64,7 +71,7 @@ func TestSSH(t *testing.T) {
 	b.Addr = serveName(t, "first")
 	Run(t, b)
 	t.Run("last lines", b.testLastLines)
-	if copies, _ := filepath.Glob(bed.Dir + "/home/.cache/volley/bin/*/*"); len(copies) != 1 {
+	if copies, _ := filepath.Glob(gpu2.Path(hoststest.Home + "/.cache/volley/bin/*/volley*")); len(copies) != 1 {
 		t.Errorf("the shared home has %v", copies)
 	}
 
@@ -84,20 +91,20 @@ func TestSSH(t *testing.T) {
 		id := b.Start(t, p, NewRequest(t, p, 0)).LaunchID
 		worker := workersOf(id)
 		_, rest, _ := strings.Cut(fmt.Sprint(worker), "unix:")
-		socket := strings.Fields(rest)[0]
-		awaitTunnel(t, socket, "first")
+		socket := gpu2.Path(strings.Fields(rest)[0])
+		awaitTunnel(t, gpu2, socket, "first")
 		session, err := os.Readlink(socket)
 		must(t, err)
 		killProcesses(hoststest.Processes("-R" + session))
 		waittest.Until(t, "another session", func() bool { now, _ := os.Readlink(socket); return now != session })
-		awaitTunnel(t, socket, "first")
+		awaitTunnel(t, gpu2, socket, "first")
 
 		b.Addr = serveName(t, "second")
 		successor := b.Open(t, "one", "pool")
 		Find(t, successor, id)
-		awaitTunnel(t, socket, "second")
+		awaitTunnel(t, gpu2, socket, "second")
 		must(t, successor.Close())
-		awaitTunnel(t, socket, "first")
+		awaitTunnel(t, gpu2, socket, "first")
 		if !maps.Equal(worker, workersOf(id)) {
 			t.Error("the worker has not lasted")
 		}
@@ -112,9 +119,10 @@ func TestSSH(t *testing.T) {
 		b.Settings.GetSsh().Hosts = []string{"gpu1"}
 		writeProgram(t, b.Settings.GetBinary(), "#!/bin/sh\ncase $0 in */.cache/*) echo 'GLIBC_2.34 not found' >&2; exit 1;; esac\necho volley v1.2.3 go\n")
 		p := b.Open(t, "one", "pool")
-		installed := writeProgram(t, bed.Dir+"/home/.local/bin/volley", "#!/bin/sh\necho volley v1.2 go\n")
+		const installed = hoststest.Home + "/.local/bin/volley"
+		gpu1.WriteFile(installed, "#!/bin/sh\necho volley v1.2 go\n")
 		wantError(t, p.Try(t.Context(), NewRequest(t, p, 0)), provider.ErrSettings, "GLIBC_2.34 not found): give --binary")
-		writeProgram(t, installed, fakeWorker)
+		gpu1.WriteFile(installed, fakeWorker)
 		b.End(t, p, b.Start(t, p, NewRequest(t, p, 0)).LaunchID)
 	})
 }
