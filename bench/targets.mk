@@ -88,6 +88,10 @@ bench-pools: build deps ## Time to the first result from an empty pool by SSH an
 	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0
 	.bench/venv/bin/python -B bench/pools/first_result.py $(POOLS)
 
+.PHONY: bench-send
+bench-send: build deps ## Send 2 GiB to an SSH host, and run again after an edit, beside rsync (root, rsync; SEND='--mib 200 --files 10000')
+	python3 -B bench/pools/send_data.py $(SEND)
+
 .PHONY: bench-tables
 bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
