@@ -42,8 +42,10 @@ type coordinator struct {
 	mu    sync.Mutex
 	blobs map[string][]byte
 	fails int // of the next GetBlob calls
-	reads int
-	all   []*fakeSession
+	// serveBlob answers GetBlob if it is set.
+	serveBlob func(*volleyv1.GetBlobRequest, volleyv1.BlobService_GetBlobServer) error
+	reads     int
+	all       []*fakeSession
 }
 
 // relax makes all sessions agree to everything, so that agents end soon.
@@ -112,7 +114,11 @@ func (c *coordinator) GetBlob(r *volleyv1.GetBlobRequest, stream volleyv1.BlobSe
 	fail := c.fails > 0
 	c.fails--
 	b, ok := c.blobs[string(r.GetDigest())]
+	serve := c.serveBlob
 	c.mu.Unlock()
+	if serve != nil {
+		return serve(r, stream)
+	}
 	if fail {
 		return status.Error(codes.Unavailable, "not now")
 	}

@@ -284,6 +284,18 @@ func TestBlobs(t *testing.T) {
 	if !bytes.Equal(got, content) {
 		t.Errorf("read %d bytes", len(got))
 	}
+	readFrom := func(offset int) (*volleyv1.GetBlobResponse, error) {
+		s, err := c.files.GetBlob(c.Ctx, &volleyv1.GetBlobRequest{Digest: sum[:], Offset: int64(offset)})
+		if err != nil {
+			return nil, err
+		}
+		return s.Recv()
+	}
+	if m, err := readFrom(len(content) - 3); len(m.GetData()) != 3 || !bytes.Equal(m.GetData(), content[m.GetOffset():]) {
+		t.Errorf("the last 3 bytes: %d from %d on: %v", len(m.GetData()), m.GetOffset(), err)
+	}
+	_, err = readFrom(-1)
+	wantStatus(t, err, codes.InvalidArgument, "negative")
 	wantStatus(t, c.put(sum[:], []byte("other")), codes.InvalidArgument, "does not match")
 	wantStatus(t, c.put([]byte("short"), content), codes.InvalidArgument, "32 bytes")
 	empty, err := c.files.PutBlob(c.Ctx)
