@@ -146,9 +146,19 @@ func New(cfg Config) (_ *Agent, err error) {
 	return a, nil
 }
 
+// usesBusyGPUs reports whether tasks get GPUs that others use. A worker within a task would wait for that task.
+func usesBusyGPUs() bool {
+	return os.Getenv("VOLLEY_USE_BUSY_GPUS") == "1" || os.Getenv("VOLLEY_JOB_ID") != ""
+}
+
 // openDevices finds the node's GPUs.
 func (a *Agent) openDevices() (err error) {
 	cfg := devices.Config{Source: gpu.None{}, Limit: int(a.cfg.Capacity.GetGpu()), LookupEnv: os.LookupEnv, Launched: a.cfg.Launch != "", Wake: a.link.wakeWriter, Logger: a.log}
+	cfg.LockDir, cfg.RetryClaims = devices.UserLockDir(), func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.sched.startTasks()
+	}
 	if a.cfg.Devices != nil {
 		if cfg.Source, err = a.cfg.Devices(a.dir.nodeID, a.log); err != nil {
 			return fmt.Errorf("worker: %w", err)

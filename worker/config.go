@@ -53,6 +53,8 @@ type Config struct {
 	// IdleExit ends Run after that time with a coordinator and without tasks, LostExit after that time
 	// without a coordinator. Default: never.
 	IdleExit, LostExit time.Duration
+	// BusyLostExit, if longer, takes the place of LostExit while the worker has tasks or undelivered results.
+	BusyLostExit time.Duration
 	// HTTP is the address on which metrics are served. Default: none.
 	HTTP   string
 	Labels []*volleyv1.Label

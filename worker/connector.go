@@ -170,6 +170,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	}
 	c.sched.multiNode.reportAll()
 	c.permits.resetUses()
+	c.devs.HeedForeignUse(first.GetWelcome().GetHeedsForeignUse() && !usesBusyGPUs())
 	c.applyGrants(first) // in the same critical section, or a slot could start a task whose lease is void
 	s.ttl = c.core.TTL()
 	c.mu.Unlock()

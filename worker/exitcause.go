@@ -51,8 +51,8 @@ func awaitExitCause(ctx context.Context, cfg *Config, read func() activity) exit
 			idle, lost = idle+activityInterval, 0
 		}
 		switch {
-		case cfg.LostExit > 0 && lost >= cfg.LostExit:
-			return exitCause{err: fmt.Errorf("%w for %s", ErrCoordinatorLost, cfg.LostExit)}
+		case cfg.LostExit > 0 && lost >= cfg.LostExit && (!now.busy || lost >= cfg.BusyLostExit):
+			return exitCause{err: fmt.Errorf("%w for %s", ErrCoordinatorLost, max(cfg.LostExit, lost.Truncate(time.Minute)))}
 		case now.drained && idle > 0:
 			return exitCause{reason: "its node is drained"}
 		case cfg.IdleExit > 0 && idle >= cfg.IdleExit:

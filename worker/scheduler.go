@@ -464,9 +464,24 @@ func (sc *scheduler) pickLease() *lease {
 			sc.permits.request(l, free, sc.cfg.MaxSlots-sc.busy)
 			continue
 		}
-		return l
+		if sc.claimDevices(l) {
+			return l
+		}
 	}
 	return nil
+}
+
+// claimDevices locks the devices of the lease's next task. If others have taken one, the coordinator is told.
+func (sc *scheduler) claimDevices(l *lease) bool {
+	if l.devices.IsEmpty() {
+		return true
+	}
+	first, _, _ := l.Next()
+	claimed := sc.devs.Claim(l.devicesOf(first))
+	if !claimed {
+		sc.link.wakeWriterLocked()
+	}
+	return claimed
 }
 
 // devicesHaveRoom reports whether the next task of the lease fits on its devices.

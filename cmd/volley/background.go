@@ -116,7 +116,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 	if _, err := os.Stat(a.dir); err != nil {
 		return nil //nolint:nilerr // the user has removed it: there is nothing to continue
 	}
-	if n.devices, err = findDevices(n.fakeGPUs); err != nil {
+	if n.devices, err = findDevices(n.fakeGPUs, true); err != nil {
 		return err
 	}
 	s, err := a.openSession(ctx, n)

@@ -67,7 +67,7 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 	if err != nil {
 		return err
 	}
-	devices, err := findDevices(fake)
+	devices, err := findDevices(fake, false)
 	if err != nil {
 		return err
 	}

@@ -144,7 +144,8 @@ const fakeGPUsHelp = "simulate the GPUs described in this `file`, to try schedul
 
 // findDevices returns the source of a worker's GPUs from a file of fake GPUs, which is read now so that its errors
 // come first. Without a file it returns nil, which stands for driverDevices.
-func findDevices(fake string) (worker.OpenDevices, error) {
+// With isShared, other commands that name the file compete for the same GPUs.
+func findDevices(fake string, isShared bool) (worker.OpenDevices, error) {
 	if fake == "" {
 		return nil, nil
 	}
@@ -152,7 +153,11 @@ func findDevices(fake string) (worker.OpenDevices, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--fake-gpus: %w", err)
 	}
-	return func(node string, log *slog.Logger) (gpu.Source, error) { return script.Open(node, log), nil }, nil
+	open := script.Open
+	if isShared {
+		open = script.OpenShared
+	}
+	return func(node string, log *slog.Logger) (gpu.Source, error) { return open(node, log), nil }, nil
 }
 
 // driverDevices returns the source of the GPUs that the driver shows. If there are none, but the machine has some,

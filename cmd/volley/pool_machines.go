@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -71,6 +72,9 @@ func printProvider(a *app, info *volleyv1.PoolInfo, launches []*volleyv1.Launch)
 	if err := render.One(a.out, render.FormatYAML, render.Object{{Name: "provider", Value: render.SetFields(info.GetPool().GetProvider())}}); err != nil {
 		return err
 	}
+	for _, text := range info.GetHostErrors() {
+		a.printf("\ncannot use %s\n", render.Clean(text))
+	}
 	if reason := info.GetPausedReason(); reason != "" {
 		a.printf("\npaused: %s\nremove the cause, then `volley pool resume %s`\n", render.Clean(reason), info.GetPool().GetName())
 	}
@@ -117,4 +121,16 @@ func offerSizeText(o *volleyv1.Offer) string {
 		return "up to " + cmp.Or(strings.Join(parts, ", "), "what tasks need")
 	}
 	return cmp.Or(strings.Join(parts, ", "), "unknown until it answers")
+}
+
+// unusableHostRemarks warns of the hosts of a pool that are down. A short job may never ask for them.
+func unusableHostRemarks(ctx context.Context, s *session, pool string) (remarks []*volleyv1.FailureGroup) {
+	if pool == "" {
+		return nil
+	}
+	info, _ := pools.Find(ctx, s.Client, pool) // the summary is of use without it
+	for _, text := range info.GetHostErrors() {
+		remarks = append(remarks, &volleyv1.FailureGroup{Reason: "cannot use " + text})
+	}
+	return remarks
 }

@@ -136,8 +136,10 @@ type runner struct {
 	job            *submit.Job
 	session        *session
 	sessionOptions sessionOptions
-	// ownJobID is the job that this command has submitted, or empty.
+	// ownJobID is the job that this command has submitted or taken over, or empty.
 	ownJobID string
+	// abandoned is the job of a killed run that this one may take over, or nil.
+	abandoned *volleyv1.Job
 	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
 }
@@ -196,7 +198,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if r.sessionOptions.maxOutput, err = parseMaxOutput(o.maxOutput); err != nil {
 		return err
 	}
-	if r.sessionOptions.devices, err = findDevices(o.fakeGPUs); err != nil {
+	if r.sessionOptions.devices, err = findDevices(o.fakeGPUs, true); err != nil {
 		return err
 	}
 	if o.jobs > 0 {
@@ -259,6 +261,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err := submitter.Retry(ctx, func() error { return prepareJob(ctx, a, submitter, l) }); err != nil {
 		return err
 	}
+	if err := takeOverOrSupersede(ctx, r, submitter); err != nil {
+		return err
+	}
 	if err := r.preparePool(ctx, target); err != nil {
 		return err
 	}
@@ -291,9 +296,9 @@ func terminatedByOwnCommand(j *volleyv1.Job) bool {
 	return j.GetStatusReason() == reasonInterrupted || j.GetStatusReason() == reasonSuperseded
 }
 
-// preparePool does nothing without --on.
+// preparePool does nothing without --on, nor for a job that was taken over, whose hosts may be out of reach just now.
 func (r *runner) preparePool(ctx context.Context, target *volleyv1.Pool) error {
-	if target == nil {
+	if target == nil || r.ownJobID != "" {
 		return nil
 	}
 	defer noteSlowTrial(r.app, target).Stop()
@@ -320,6 +325,9 @@ func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) 
 		return nil
 	})
 	switch {
+	case joined && id == r.ownJobID:
+		fmt.Fprintf(r.messages, "job %s of the same name had not ended: this run takes it over, with the tasks that still run\n", id)
+		r.warnOfIgnoredReceivers(ctx, id)
 	case joined:
 		fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", id)
 		r.warnOfIgnoredReceivers(ctx, id)
@@ -391,6 +399,9 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		fmt.Fprintf(r.messages, "job %s was interrupted by the command that started it, %s: this run resumes from there\n", id, doneText(job))
 		return true, nil
 	}
+	if id == r.abandoned.GetId() && r.abandoned.GetCounts().GetFailed() > 0 && !job.GetCancelled() {
+		return true, nil // like every run, this one repeats what had failed before it
+	}
 	r.fetchCompletedSpec(ctx, id)
 	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
 	if r.script != nil {
@@ -423,7 +434,8 @@ func (r *runner) fetchCompletedSpec(ctx context.Context, id string) {
 
 // terminateAbandonedRun terminates the job that a killed run left behind. The new job reuses its
 // finished tasks; the others would run twice. It is safe only in the directory's owner, which
-// knows that nobody follows the job, and before the worker starts.
+// knows that nobody follows the job, and before the worker starts. A job with tasks on other machines is left
+// to takeOverOrSupersede.
 func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec) error {
 	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: spec.Name, States: unfinishedStates}) {
 		if err != nil {
@@ -436,8 +448,9 @@ func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, sp
 		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), spec) {
 			continue
 		}
-		fmt.Fprintf(r.messages, "job %s of the same name had not ended, %s: this run resumes from there\n", j.Id, doneText(j))
-		if err := c.Terminate(ctx, j.Id, reasonSuperseded); err != nil && client.Kind(err) != client.Refused {
+		if r.abandoned == nil && r.job.Reuses() && mayTakeOver(earlier, spec) {
+			r.abandoned = j
+		} else if err := supersedeJob(ctx, r, c, j); err != nil {
 			return err
 		}
 	}
@@ -638,6 +651,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
+	report.Remarks = append(report.Remarks, unusableHostRemarks(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
 	if r.script != nil {
 		r.script.sendFinished(&report)
 	}

@@ -102,7 +102,7 @@ end. It exits when it is drained and at SIGHUP. --gossip and --http are off by d
 		return nil
 	})
 	f.Var(&o.idleExit, "idle-exit", "exit after this time without tasks, as in 10m (default: never)")
-	f.Var(&o.lostExit, "lost-exit", "stop all tasks and exit after this time without a coordinator, also before joining (default: never; 5m with --launch)")
+	f.Var(&o.lostExit, "lost-exit", "stop all tasks and exit after this time without a coordinator, also before joining (default: never; 5m with --launch, but a week while a host of an SSH pool has tasks or results)")
 	f.StringVar(&o.name, "name", "", "`name` of the node (default: the host name)")
 	f.Float64Var(&o.cpus, "cpus", 0, "CPUs to offer (default: all, or those of its Slurm or PBS job)")
 	f.StringVar(&o.memory, "memory", "", "memory to offer, as in 16GiB (default: all, or that of its Slurm job)")
@@ -347,11 +347,11 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	c := &worker.Config{
 		DataDir: o.data, Name: o.name, Orphan: o.orphan, Capacity: &volleyv1.Resources{Gpu: max(o.gpus, 0)}, Pool: o.pool, Zone: o.zone,
 		InPod: o.launch.inPod, PodImage: o.launch.podImage,
-		Launch: o.launch.id, IdleExit: time.Duration(o.idleExit), LostExit: time.Duration(o.lostExit),
+		Launch: o.launch.id, IdleExit: time.Duration(o.idleExit), LostExit: time.Duration(o.lostExit), BusyLostExit: o.launch.busyLostExit,
 	}
 	if o.gpus != 0 {
 		var err error
-		if c.Devices, err = findDevices(o.fakeGPUs); err != nil {
+		if c.Devices, err = findDevices(o.fakeGPUs, o.launch.onSSHHost); err != nil {
 			return nil, err
 		}
 	}

@@ -28,6 +28,8 @@ import (
 const (
 	// defaultLostExit outlasts the reboot of a coordinator.
 	defaultLostExit = duration(5 * time.Minute)
+	// sshBusyLostExit outlasts a holiday of the laptop that has the coordinator.
+	sshBusyLostExit = 7 * 24 * time.Hour
 	// launchDirPrefix begins the name of a launched worker's data directory.
 	launchDirPrefix = "volley-launched-"
 	maxTokenBytes   = 1024
@@ -37,6 +39,9 @@ const (
 type launchOptions struct {
 	id, podImage string
 	inPod        bool
+	// onSSHHost comes from a variable of the SSH provider. An older program on the host would refuse a flag.
+	onSSHHost    bool
+	busyLostExit time.Duration
 }
 
 // readTokenFile sets o.token from --token-file. It does not wait for the end of the input, which ssh may keep open.
@@ -79,6 +84,10 @@ func prepareLaunch(ctx context.Context, a *app, o *workerOptions) (removeData fu
 	surviveClosedPipes()
 	host, _ := os.Hostname() // there is a name without it
 	o.name = cmp.Or(o.name, shortHostName(host)) + "-" + strings.ToLower(rand.Text()[:4])
+	o.launch.onSSHHost = a.getenv("VOLLEY_SSH_LAUNCH") == o.launch.id
+	if o.launch.onSSHHost && o.lostExit == 0 {
+		o.launch.busyLostExit = sshBusyLostExit
+	}
 	o.http, o.lostExit = cmp.Or(o.http, metricsOff), cmp.Or(o.lostExit, defaultLostExit)
 	o.gossip = cmp.Or(o.gossip, gossipOptions{listen: gossipOff})
 	o.orphan = time.Second // no worker will adopt its tasks

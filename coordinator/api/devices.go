@@ -3,6 +3,8 @@
 package api
 
 import (
+	"cmp"
+
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -29,7 +31,7 @@ func devicesOf(st *state.State, w *state.Worker) nodeDevices {
 		out.devices = append(out.devices, &volleyv1.DeviceInfo{
 			Uuid: d.Info.GetUuid(), Name: d.Info.GetName(), Node: w.Name(), NodeId: w.NodeID(), Position: uint32(i),
 			MemoryBytes: d.Info.GetMemoryBytes(), MigProfile: d.Info.GetMigProfile(), PciBusId: d.Info.GetPciBusId(),
-			State: d.State(), Reason: d.Reason, Xid: d.XID, Since: d.Since, UsedMilli: d.UsedMilli, UsedMemoryBytes: d.UsedMemory, Pool: w.Pool(),
+			State: d.State(), Reason: cmp.Or(d.Reason, d.Foreign.GetReason()), Xid: d.XID, Since: d.Since, UsedMilli: d.UsedMilli, UsedMemoryBytes: d.UsedMemory, Pool: w.Pool(),
 		})
 	}
 	if len(out.devices) == 0 {

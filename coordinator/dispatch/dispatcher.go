@@ -304,6 +304,8 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 	}
 	s.queue(func(m *volleyv1.ConnectResponse) {
 		m.Welcome = &volleyv1.Welcome{ClusterId: st.ClusterID(), LeaseTtlMs: d.engine.WorkerLease().Milliseconds(), EarliestLossMs: d.engine.EarliestLoss().Milliseconds()}
+		formats, knowsFormats := d.engine.(interface{ Writes(format uint32) bool })
+		m.Welcome.HeedsForeignUse = len(e.Hello.GetDevices()) > 0 && knowsFormats && formats.Writes(state.FormatForeignUse)
 		m.ReportEveryMs = pace
 		m.Gossip = d.gossip
 		if len(d.pauses.announced) > 0 {

@@ -297,8 +297,8 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 			return s.d.unavailable(err)
 		}
 	}
-	if len(m.GetDeviceEvents()) > 0 {
-		if err := s.handleDeviceEvents(ctx, m.GetDeviceEvents()); err != nil {
+	if len(m.GetDeviceEvents())+len(m.GetForeignUses()) > 0 {
+		if err := s.handleDeviceEvents(ctx, m.GetDeviceEvents(), m.GetForeignUses()); err != nil {
 			return err
 		}
 	}
@@ -513,9 +513,9 @@ const (
 	maxEventReason = 1024
 )
 
-// handleDeviceEvents journals changes of device health in order with the
+// handleDeviceEvents journals changes of device health and foreign use in order with the
 // session's reports, so that results from before a failure count as such.
-func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.DeviceEvent) error {
+func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.DeviceEvent, uses []*volleyv1.ForeignUse) error {
 	if !s.isCurrent() {
 		return nil // the Hello of the newer session has the devices' health
 	}
@@ -527,8 +527,12 @@ func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.Dev
 			e.Reason = strings.ToValidUTF8(e.GetReason()[:maxEventReason], "") + "…"
 		}
 	}
+	uses = uses[:min(len(uses), maxEvents)]
+	for _, use := range uses {
+		use.Reason = strings.ToValidUTF8(use.GetReason()[:min(len(use.GetReason()), maxEventReason)], "")
+	}
 	err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{
-		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events,
+		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events, ForeignUses: uses,
 	}}}, s.logDeviceChangeError)
 	if err != nil {
 		return s.d.unavailable(err)

@@ -3,6 +3,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -49,6 +50,8 @@ type liveness struct {
 	probed time.Duration
 	// notBefore: the worker is not declared lost before; notBeforeSet: when that was set.
 	notBefore, notBeforeSet time.Duration
+	// aloneAt is when no other worker could last have taken over its tasks, see canMoveWork.
+	aloneAt time.Duration
 }
 
 // livenessTracker decides when a silent worker is declared lost.
@@ -138,6 +141,15 @@ func (t *livenessTracker) declareLost(s *state.State, propose proposeFunc, now t
 		if !ok || now < t.deadline(l, outage) {
 			continue
 		}
+		if s.Launches().IsOnSSHHost(w) {
+			if !t.canMoveWork(s, w, now) {
+				l.aloneAt = now
+				t.workers[w.NodeID()] = l
+			}
+			if t.awaitsSSHHost(s, w, now-max(l.heard, l.disconnected, l.aloneAt), wall) {
+				continue
+			}
+		}
 		silent := max(now-max(l.heard, l.disconnected), 0).Milliseconds()
 		// Refused if the worker is not known under this epoch: then there is
 		// nothing to lose.
@@ -146,6 +158,36 @@ func (t *livenessTracker) declareLost(s *state.State, propose proposeFunc, now t
 		}})
 		delete(t.workers, w.NodeID())
 	}
+}
+
+// canMoveWork reports whether another worker of the pool is in contact, or a job of the worker may run outside of the
+// pool. If not, it is probably this machine that has lost its network, and giving up the tasks would gain nothing.
+func (t *livenessTracker) canMoveWork(s *state.State, w *state.Worker, now time.Duration) bool {
+	if len(s.Pools().Get(w.Pool()).Settings().GetProvider().GetJoinAddrs()) > 0 {
+		return true // a coordinator with a fixed address does not travel
+	}
+	return slices.ContainsFunc(w.Leases(), func(id uint64) bool {
+		j := s.Job(s.Lease(id).Job)
+		return !j.IsCompanion() && j.Spec.GetPlacement().GetPool() != w.Pool()
+	}) || slices.ContainsFunc(s.Workers(), func(other *state.Worker) bool {
+		l, ok := t.workers[other.NodeID()]
+		return ok && other != w && other.Pool() == w.Pool() && l.disconnected == 0 && now-l.heard < t.opts.WorkerLease/2
+	})
+}
+
+// awaitsSSHHost reports whether a worker of an SSH pool keeps its tasks after it was away for some time. The end of its
+// tunnel says nothing about it, and its provider reports its death. The wait is as long as the oldest task had run,
+// since that is what a restart costs: at least half of WorkerLease, and at most ReturnGrace.
+func (t *livenessTracker) awaitsSSHHost(s *state.State, w *state.Worker, away time.Duration, wall time.Time) bool {
+	isWanted := slices.ContainsFunc(w.Leases(), func(id uint64) bool { return s.Job(s.Lease(id).Job).Live() })
+	if !isWanted || w.Drain() != nil && w.Drain().Stopping {
+		return false
+	}
+	wait := t.opts.WorkerLease / 2
+	for task := range s.Tasks(w) {
+		wait = max(wait, wall.Sub(time.UnixMilli(task.Started))-away)
+	}
+	return away < min(wait, t.opts.ReturnGrace)
 }
 
 // deadline is when the worker is declared lost unless it is heard from. During an outage (see

@@ -90,6 +90,9 @@ func blockCauseOfNodes(s *state.State, j *state.Job, p *nodeGroup) volleyv1.Bloc
 			continue
 		}
 		whole := w.EmptyRoom()
+		if w.HasTakenDevice(p.shape) { // the work of others ends too
+			whole = state.PlannedWorker(w.Hello).EmptyRoom()
+		}
 		n := p.countFitting(&whole)
 		if w.Status == state.NodeReady {
 			if anyReady, held = true, held+n; held >= uint64(len(p.numbers)) {

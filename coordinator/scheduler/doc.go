@@ -69,6 +69,11 @@
 // arrays, and takes them back in the same cases. Those are the owner's next, or without quotas the only job of the
 // first in line, if that holds nothing. A worker with several slots gets only whole arrays in this way.
 //
+// # Hosts on which tasks fail
+//
+// A retry goes to another host if one has room, and the worker gets the tasks behind it. A host on which a job only fails
+// gets none of its retries, and after three failures nothing but a trial now and then; see findAvoidance.
+//
 // # Order
 //
 // Higher tiers first; within a tier, owners in the fair order of state.Lines. Of one owner's

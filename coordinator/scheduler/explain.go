@@ -34,6 +34,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 		waiting := cmp.Or(s.FirstWaitingPoint(j), j)
 		r.BlockCause = BlockCauseOf(s, waiting)
 		explainMachines(s, waiting, "job "+j.IDString(), r)
+		explainSharedHosts(s, waiting, "job "+j.IDString(), max(h.Now, s.Now()), r)
 	}
 	return r
 }

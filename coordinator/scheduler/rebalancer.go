@@ -190,6 +190,8 @@ func takeBackFor(s *state.State, emit Emit, w *state.Worker, shapes []*donorHeap
 		switch {
 		case !ok:
 			continue
+		case findAvoidance(s, s.Job(got.lease.Job), w, s.Now()) != avoidNothing: // the tasks would only go back
+			heap.Push(d, got)
 		case of == nil || got.work > from.work || got.work == from.work && got.lease.ID < from.lease.ID:
 			if of != nil {
 				heap.Push(of, from)

@@ -50,7 +50,12 @@ type round struct {
 	skipSuspect bool
 	// outOfTurn: the drainer grants one slot.
 	outOfTurn bool
+	// avoided is what the worker that is being granted does not get of the job.
+	avoided avoidance
 }
+
+// now is in Unix milliseconds.
+func (r *round) now() int64 { return max(r.s.Now(), r.p.preemptor.clock) }
 
 // planOneOwner gives the turns of a round in which all classes are of one owner.
 func (r *round) planOneOwner() {
@@ -351,6 +356,8 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 			}
 		case j.WaitsForPermits():
 			n++ // it waits for permits, not for room
+		case n < maxPassedRetries && AvoidsWorker(r.s, j, w, r.now()):
+			n++
 		default:
 			return
 		}
@@ -399,7 +406,9 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	if quota == 0 && !mayTopUpAtLimit(r.s, j) || !r.s.Quotas().AllowsWorker(j, j.Shape, w) {
 		return false
 	}
-	attempt := j.NextAttempt()
+	r.avoided = findAvoidance(r.s, j, w, r.now())
+	defer func() { r.avoided = avoidNothing }()
+	attempt := r.avoided.nextAttempt(j, w)
 	if attempt == 0 {
 		return false
 	}
@@ -410,6 +419,10 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	if gap == 0 {
 		return false
 	}
+	if r.avoided == avoidAllButOne {
+		gap = 1
+	}
+	backlog = backlog && r.avoided < avoidRetries
 	backlog = backlog && !sharding.IsAdaptive(j.Spec) // its points would be drawn before the results that they could use
 	if w.NeedsNamedDevices(j.Shape) {
 		return quota > 0 && r.grantDevices(j, w, attempt, backlog)
@@ -661,7 +674,7 @@ func fetchesObjects(j *state.Job) bool {
 // holds have tasks already.
 func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
 	op.NodeId, op.Job, op.Pool = w.NodeID(), j.ID, poolField(r.s, j)
-	runs, attempt := j.NextReady(give)
+	runs, attempt := r.avoided.nextReady(j, w, give)
 	op.Attempt = attempt
 	got := uint64(0)
 	for _, run := range runs {
@@ -680,6 +693,9 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 func (r *round) keepWorker(c classNeeds) bool {
 	key := c.key
 	isFree := func(w *state.Worker) bool {
+		if class := r.s.Class(key); class != nil && len(class.Jobs()) > 0 && AvoidsWorker(r.s, r.s.Job(class.Jobs()[0]), w, r.now()) {
+			return false
+		}
 		return !r.reserved.kept.isClosedForAnother(w.Num, key) && (r.fair == nil && !r.multiNodeWaits || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
 	}
 	nearest := r.s.Worker(r.reserved.kept.candidateFor(key))

@@ -27,6 +27,9 @@ const (
 	goneHealth   = volleyv1.DeviceHealth_DEVICE_HEALTH_GONE
 )
 
+// FormatForeignUse adds what others than a worker's tasks hold of its devices.
+const FormatForeignUse = 9
+
 // unknownDistance is farther than any.
 const unknownDistance = math.MaxUint8
 
@@ -45,6 +48,8 @@ type Device struct {
 	// UsedMilli (thousandths of the device) and UsedMemory (bytes) are taken by leases.
 	UsedMilli  uint32
 	UsedMemory int64
+	// Foreign is what others hold of it; nil: nothing. It is replaced, never written to.
+	Foreign *volleyv1.ForeignUse
 
 	words []string // of its name
 	// overcommitted is how many bytes the leases hold beyond the device's memory, which was larger
@@ -91,6 +96,22 @@ func (d *Device) memory(t *Shape) int64 {
 	default:
 		return d.Info.GetMemoryBytes() / WholeDevice * int64(t.Share)
 	}
+}
+
+// ownMemory is how many bytes others leave to the worker's tasks.
+func (d *Device) ownMemory() int64 { return d.Info.GetMemoryBytes() - d.Foreign.GetMemoryBytes() }
+
+// IsTakenFor reports whether the device would suit a task of the shape, but others leave too little of it. A task that
+// asks for a whole device does not say how much it needs, and gets one of which at least half is left. Workers
+// apply the same rule.
+func (d *Device) IsTakenFor(t *Shape) bool {
+	if d.Foreign == nil || t.GPU == 0 || !d.usable() || !d.matches(t) {
+		return false
+	}
+	if t.whole() {
+		return d.ownMemory() < d.Info.GetMemoryBytes()/2
+	}
+	return d.ownMemory() < d.memory(t)
 }
 
 func (d *Device) setInfo(info *volleyv1.Device) {
@@ -180,9 +201,27 @@ func (t *deviceTable) Suspect(positions []uint32) bool {
 }
 
 // DevicesUsable reports whether the lease may get more tasks: none of its devices is out of
-// use.
+// use, or lacks room for its leases because of others.
 func (t *deviceTable) DevicesUsable(l *Lease) bool {
-	return !slices.ContainsFunc(l.devices, func(i uint32) bool { return !t.freeDevices[i].usable })
+	return !slices.ContainsFunc(l.devices, func(i uint32) bool {
+		d := &t.devices[i]
+		return !t.freeDevices[i].usable || d.IsTakenFor(&l.need) || d.Foreign != nil && !l.need.whole() && d.UsedMemory > d.ownMemory()
+	})
+}
+
+// HasTakenDevice reports whether Device.IsTakenFor holds for any device.
+func (t *deviceTable) HasTakenDevice(shape Shape) bool {
+	return slices.ContainsFunc(t.devices, func(d Device) bool { return d.IsTakenFor(&shape) })
+}
+
+// setForeignUse skips a device that the table lacks. Call updateFree after it.
+func (t *deviceTable) setForeignUse(use *volleyv1.ForeignUse) {
+	if i := t.position(use.GetUuid()); i >= 0 {
+		t.devices[i].Foreign = nil
+		if use.GetMemoryBytes() > 0 {
+			t.devices[i].Foreign = use
+		}
+	}
 }
 
 // CountDevices counts the devices of the kind that the shape asks for, and those of them
@@ -296,6 +335,7 @@ func (t *deviceTable) update(h *volleyv1.Hello, restarted bool, now int64) (fail
 	}
 	for i := range t.devices {
 		d := &t.devices[i]
+		d.Foreign = nil // the worker tells it again
 		if !present[i] && d.Info.GetHealth() != goneHealth {
 			d.setHealth(goneHealth)
 			d.setReason("its node does not see it any more", now)
@@ -382,10 +422,10 @@ func (t *deviceTable) updateFree() {
 	for i := range t.devices {
 		d := &t.devices[i]
 		free[i] = deviceRoom{
-			milli: WholeDevice - min(d.UsedMilli, WholeDevice), memory: d.Info.GetMemoryBytes() - d.UsedMemory,
+			milli: WholeDevice - min(d.UsedMilli, WholeDevice), memory: d.ownMemory() - d.UsedMemory,
 			usable: d.usable(), suspect: d.State() == suspectState,
 		}
-		sameIdle = sameIdle && t.idleDevices[i] == free[i].idle(d.Info.GetMemoryBytes())
+		sameIdle = sameIdle && t.idleDevices[i] == free[i].idle(d.ownMemory())
 	}
 	t.freeDevices = free
 	if sameIdle {
@@ -393,7 +433,7 @@ func (t *deviceTable) updateFree() {
 	}
 	t.idleDevices = make([]deviceRoom, len(free))
 	for i := range free {
-		t.idleDevices[i] = free[i].idle(t.devices[i].Info.GetMemoryBytes())
+		t.idleDevices[i] = free[i].idle(t.devices[i].ownMemory())
 	}
 }
 
@@ -408,7 +448,7 @@ func (t *deviceTable) snapshot(h *volleyv1.Hello) []*journalv1.SnapshotDevice {
 	for i := range t.devices {
 		d := &t.devices[i]
 		list[i] = &journalv1.SnapshotDevice{
-			Device: d.Info, Cordoned: d.Cordoned, AutoCordoned: d.Auto, Reason: d.Reason, Since: d.Since, Xid: d.XID,
+			Device: d.Info, Cordoned: d.Cordoned, AutoCordoned: d.Auto, Reason: d.Reason, Since: d.Since, Xid: d.XID, ForeignUse: d.Foreign,
 		}
 	}
 	return list
@@ -418,7 +458,7 @@ func (t *deviceTable) snapshot(h *volleyv1.Hello) []*journalv1.SnapshotDevice {
 func (t *deviceTable) restore(list []*journalv1.SnapshotDevice) error {
 	seen := map[string]bool{}
 	for i, m := range list {
-		d := Device{Cordoned: m.GetCordoned(), Auto: m.GetAutoCordoned(), Reason: m.GetReason(), Since: m.GetSince(), XID: m.GetXid()}
+		d := Device{Cordoned: m.GetCordoned(), Auto: m.GetAutoCordoned(), Reason: m.GetReason(), Since: m.GetSince(), XID: m.GetXid(), Foreign: m.GetForeignUse()}
 		if m.GetDevice() == nil || m.GetDevice().GetMemoryBytes() < 0 {
 			return fmt.Errorf("device %d is empty or invalid", i)
 		}
@@ -451,9 +491,9 @@ func (t *deviceTable) check(leases *deviceTable) error {
 			return fmt.Errorf("device %d: %d thousandths are in use", i, d.UsedMilli)
 		case d.UsedMemory > memory+d.overcommitted && d.State() != goneState:
 			return fmt.Errorf("device %d: %d bytes of %d are in use", i, d.UsedMemory, memory+d.overcommitted)
-		case t.freeDevices[i] != deviceRoom{WholeDevice - d.UsedMilli, memory - d.UsedMemory, d.usable(), d.State() == suspectState}:
+		case t.freeDevices[i] != deviceRoom{WholeDevice - d.UsedMilli, d.ownMemory() - d.UsedMemory, d.usable(), d.State() == suspectState}:
 			return fmt.Errorf("device %d: the room for it is %+v, used are %d thousandths and %d bytes", i, t.freeDevices[i], d.UsedMilli, d.UsedMemory)
-		case t.idleDevices[i] != t.freeDevices[i].idle(memory):
+		case t.idleDevices[i] != t.freeDevices[i].idle(d.ownMemory()):
 			return fmt.Errorf("device %d: idle it is %+v, now %+v", i, t.idleDevices[i], t.freeDevices[i])
 		}
 	}

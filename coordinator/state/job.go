@@ -225,7 +225,33 @@ func (j *Job) Leased() uint64 { return j.leased }
 // NextReady returns the first ready tasks, at most limit, that would all run as the same attempt,
 // and the number of that attempt. A grant carries only one attempt number.
 func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
-	runs = j.mayShare(j.ready).AppendFront(nil, limit)
+	return j.cutAtOtherAttempt(j.mayShare(j.ready).AppendFront(nil, limit))
+}
+
+// NextReadyExcept is NextReady without the retries that skip rejects, given the worker on which they have just failed.
+// It passes over at most maxPassed tasks.
+func (j *Job) NextReadyExcept(limit uint64, maxPassed int, skip func(failedOn uint32) bool) (runs []sharding.Run, attempt uint32) {
+	var chosen sharding.Set
+	for i := range j.mayShare(j.ready).All() {
+		if chosen.Len() == limit || maxPassed == 0 {
+			break
+		}
+		// An optional checkpoint is only on the node that has saved it.
+		_, r := j.recordOf(i)
+		if r.phase() == phaseWaiting && endedByItself(j.reasons[r.reason].status) && !j.checkpointOf(i).optional && skip(r.worker) {
+			maxPassed--
+		} else {
+			chosen.Add(i)
+		}
+	}
+	return j.cutAtOtherAttempt(chosen.AppendFront(nil, limit))
+}
+
+// OutcomesOn returns how its attempts have ended on a host, see LaunchTable.HostOf.
+func (j *Job) OutcomesOn(host string) HostOutcomes { return j.hostOutcomes[host] }
+
+// cutAtOtherAttempt returns the first tasks that have the same next attempt, and its number.
+func (j *Job) cutAtOtherAttempt(runs []sharding.Run) (_ []sharding.Run, attempt uint32) {
 	if len(runs) == 0 {
 		return nil, 0
 	}

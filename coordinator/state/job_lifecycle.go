@@ -59,7 +59,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.startCompanion(j, tableCompanion)
 	}
 	if !j.terminal && over && lc.jobs.liveCompanion(j) == nil {
-		j.terminal = true
+		j.terminal, j.hostOutcomes = true, nil
 		j.Stopped = lc.step.now
 		lc.countLive(j, -1)
 		if !j.IsPointJob() {

@@ -57,6 +57,9 @@ type jobProgress struct {
 	// that hold the job back, see cpuLoan.
 	leasesWaitingForPermits int
 
+	// hostOutcomes is by LaunchTable.HostOf; nil once the job has ended.
+	hostOutcomes map[string]HostOutcomes
+
 	taskRecords
 	jobStats
 	best Best
@@ -81,7 +84,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 func (p *jobProgress) isBlank() bool {
 	return p.reads == nil && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
-		p.otherReasons == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
+		p.otherReasons == nil && p.hostOutcomes == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0 && !p.partsReleased
 }
 
@@ -96,6 +99,7 @@ func (p *jobProgress) clone() *jobProgress {
 	n.points, n.flow = p.points.clone(), p.flow.clone()
 	n.postponed = p.postponed.clone()
 	n.reasons = slices.Clone(p.reasons)
+	n.hostOutcomes = maps.Clone(p.hostOutcomes)
 	// reasonIdx is not part of a snapshot and may be shared.
 	n.chunks = maps.Clone(p.chunks)
 	return &n

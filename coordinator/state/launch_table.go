@@ -59,9 +59,10 @@ func (t *LaunchTable) OfPool(pool string) []*volleyv1.Launch {
 	return list
 }
 
-// Describe adds machines, cost and pause to the description of a pool. now is in Unix milliseconds.
+// Describe adds machines, cost, pause and errors of hosts to the description of a pool. now is in Unix milliseconds.
 func (t *LaunchTable) Describe(info *volleyv1.PoolInfo, now int64) {
 	describeLaunches(t.byPool[info.GetPool().GetName()], info, now)
+	info.HostErrors = t.pools.hostErrors[info.GetPool().GetName()]
 }
 
 func (t *LaunchTable) providerOf(pool string) *volleyv1.Provider {
@@ -188,6 +189,22 @@ func (t *LaunchTable) PresentWorkers(l *volleyv1.Launch) (workers []*Worker) {
 		}
 	}
 	return workers
+}
+
+// IsOnSSHHost reports whether an SSH pool has started the worker.
+func (t *LaunchTable) IsOnSSHHost(w *Worker) bool {
+	return w.IsLaunched() && t.providerOf(t.byID[w.Hello.GetLaunchId()].GetPool()).GetSsh() != nil
+}
+
+// HostOf names the machine of a worker, which may be nil. All workers that an SSH host has had share its name.
+func (t *LaunchTable) HostOf(w *Worker) string {
+	switch {
+	case w == nil:
+		return ""
+	case t.IsOnSSHHost(w):
+		return t.byID[w.Hello.GetLaunchId()].GetOffer().GetName()
+	}
+	return w.Name()
 }
 
 func (t *LaunchTable) drainNodes(l *volleyv1.Launch, stopTasks bool) {

@@ -411,7 +411,7 @@ func (nl *nodeLifecycle) updateDevices(w *Worker, restarted bool) (failed []int)
 	return failed
 }
 
-// deviceChange applies what a worker says of the health of its devices.
+// deviceChange applies what a worker says of the health of its devices, and of their use by others.
 func (nl *nodeLifecycle) deviceChange(op *journalv1.DeviceChange) (Result, error) {
 	w := nl.workers.byNodeID(op.GetNodeId())
 	if w == nil || w.isAway() || w.Epoch != op.GetEpoch() {
@@ -430,11 +430,28 @@ func (nl *nodeLifecycle) deviceChange(op *journalv1.DeviceChange) (Result, error
 			changed = w.devices[i].recover(e, nl.step.now) || changed
 		}
 	}
-	if !changed {
+	if len(op.GetForeignUses()) > 0 {
+		nl.applyForeignUses(w, op.GetForeignUses())
+	} else if !changed {
 		return Result{Worker: w.Num, Existed: true}, nil
 	}
 	nl.workers.devicesChanged(w)
 	return Result{Worker: w.Num}, nil
+}
+
+// applyForeignUses also takes back the tasks that have lost their room. What runs is not stopped.
+func (nl *nodeLifecycle) applyForeignUses(w *Worker, uses []*volleyv1.ForeignUse) {
+	for _, use := range uses {
+		w.setForeignUse(use)
+	}
+	w.updateFreeDevices()
+	nl.workers.free.changes++
+	for _, id := range w.leases {
+		if l := nl.leases.byID[id]; !w.DevicesUsable(l) {
+			nl.leases.recall(w, l)
+		}
+	}
+	nl.lifecycle.updateMultiNodeJobsOn(w)
 }
 
 // deviceFailed records the failure of a device, and stops its tasks, which run again on

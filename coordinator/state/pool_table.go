@@ -34,6 +34,8 @@ type PoolTable struct {
 	choicesAsOf uint64
 	// machineWaits is no part of the state either: only the leader has it, and no entry depends on it.
 	machineWaits MachineWaits
+	// hostErrors is PoolInfo.host_errors by pool, and of the same kind.
+	hostErrors map[string][]string
 
 	queues  queueTable
 	workers *workerTable
@@ -57,6 +59,9 @@ func (t *PoolTable) Changes() uint64 { return t.changes }
 
 // SetMachineWaits notes the scaler's latest findings, for explanations. It may be called where the state is read.
 func (t *PoolTable) SetMachineWaits(waits MachineWaits) { t.machineWaits = waits }
+
+// SetHostErrors is like SetMachineWaits, for PoolInfo.host_errors by pool.
+func (t *PoolTable) SetHostErrors(byPool map[string][]string) { t.hostErrors = byPool }
 
 // MachineWaits returns what was last set. It must not be written to.
 func (t *PoolTable) MachineWaits() MachineWaits { return t.machineWaits }

@@ -182,6 +182,8 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	r.reason = j.internReason(status, e.detail)
 	if e.uncharged || stopped {
 		c.addUncharged(k, 1)
+	} else if endedByItself(status) {
+		noteHostOutcome(rr.launches, j, w, i, e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED)
 	}
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		r.setPhase(phaseSucceeded)

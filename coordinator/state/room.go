@@ -83,7 +83,7 @@ func (r *Room) tasksFittingDevice(t *Shape, i, kept int) int64 {
 		return 0
 	}
 	if t.whole() {
-		return int64(b2i(d.milli == WholeDevice))
+		return int64(b2i(d.milli == WholeDevice && !r.table[i].IsTakenFor(t)))
 	}
 	n := int64(d.milli / t.Share)
 	if m := r.table[i].memory(t); m > 0 {
@@ -228,14 +228,14 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 }
 
 // deviceSetCost ranks sets of devices; the first field that differs decides. In order: the number
-// of suspect devices; the largest distance between two, and the sum of distances; their free share,
+// of suspect devices; the memory that others hold; the largest distance between two, and the sum of distances; their free share,
 // so that devices in use fill up first; their memory, so that large ones stay for tasks that need
 // them; and their closeness to the devices that stay free, so that neighbours stay together.
-type deviceSetCost struct{ suspect, farthest, spread, free, memory, fragmentation int64 }
+type deviceSetCost struct{ suspect, foreign, farthest, spread, free, memory, fragmentation int64 }
 
 func (a *deviceSetCost) compare(b *deviceSetCost) int {
 	return cmp.Or(
-		cmp.Compare(a.suspect, b.suspect), cmp.Compare(a.farthest, b.farthest), cmp.Compare(a.spread, b.spread),
+		cmp.Compare(a.suspect, b.suspect), cmp.Compare(a.foreign, b.foreign), cmp.Compare(a.farthest, b.farthest), cmp.Compare(a.spread, b.spread),
 		cmp.Compare(a.free, b.free), cmp.Compare(a.memory, b.memory), cmp.Compare(a.fragmentation, b.fragmentation),
 	)
 }
@@ -244,6 +244,7 @@ func (r *Room) cost(set, open []int) (c deviceSetCost) {
 	for n, i := range set {
 		d := &r.devs[i]
 		c.suspect += int64(b2i(d.suspect))
+		c.foreign += r.table[i].Foreign.GetMemoryBytes()
 		c.free += int64(d.milli)
 		c.memory += r.table[i].Info.GetMemoryBytes()
 		for _, o := range set[:n] {

@@ -11,6 +11,11 @@
 // itself, and cannot open other device nodes where cgroups can enforce that. Ranks of a multi-node job also
 // get each other's: see [Manager.VisibleToRank].
 //
+// # Other users
+//
+// The coordinator is told what others hold of each device: their memory, or all of it if another worker of the user has
+// its lock. A grant may cross that news, so a task starts only after [Manager.Claim]; the coordinator takes it back otherwise.
+//
 // # News for the coordinator
 //
 // Events are sent at once, and the same harmless event at most every 30 seconds. Samples are sent once

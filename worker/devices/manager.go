@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +37,10 @@ type Config struct {
 	LookupEnv func(name string) (value string, ok bool)
 	// Launched: a pool has started the worker, so CUDA_VISIBLE_DEVICES counts outside of Slurm too.
 	Launched bool
+	// LockDir has the locks by which workers keep off each other's devices; empty: none are taken.
+	LockDir string
+	// RetryClaims is called when a Claim that has failed may succeed. It may be nil.
+	RetryClaims func()
 	// Wake is called when TakeNews may have something. It must not block.
 	Wake   func()
 	Logger *slog.Logger
@@ -47,6 +52,8 @@ type Manager struct {
 	all      []gpu.Device // of the source, offered or not
 	monitor  *gpu.Monitor // nil: there are no devices
 	accounts *accountFile // nil: no task outlives this process
+	// userNames belongs to handleSample.
+	userNames map[uint32]string
 
 	mu      sync.Mutex
 	offered []device // a prefix of all; their number and UUIDs never change
@@ -56,6 +63,8 @@ type Manager struct {
 	sample       gpu.Sample
 	idle         []gpu.Idle
 	sampleUnsent bool
+	// heedsOthers: see HeedForeignUse. knowsOthers: a sample has come, or is not waited for any more.
+	heedsOthers, knowsOthers bool
 }
 
 // device is an offered device.
@@ -64,13 +73,14 @@ type device struct {
 	freeShare  uint32    // in thousandths
 	freeMemory int64     // in bytes; counted only if Device.Memory is known
 	failedAt   time.Time // of the last event that made it unhealthy
+	foreign    foreignUse
 }
 
 func (d *device) isUnused() bool { return d.freeShare == Whole }
 
 // New returns a manager whose devices are all free. Run begins to watch them.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, all: cfg.Source.Devices(), eventSeen: make(chan struct{})}
+	m := &Manager{cfg: cfg, all: cfg.Source.Devices(), eventSeen: make(chan struct{}), userNames: map[uint32]string{}}
 	if len(m.all) == 0 {
 		return m
 	}
@@ -87,7 +97,11 @@ func New(cfg Config) *Manager {
 	m.monitor = gpu.NewMonitor(source, gpu.Options{Event: m.handleEvent, Sampled: m.handleSample, Log: cfg.Logger})
 	for _, d := range m.all[:count] {
 		d.Distance = d.Distance[:min(len(d.Distance), count)]
-		m.offered = append(m.offered, device{Device: d, freeShare: Whole, freeMemory: int64(d.Memory)})
+		foreign := foreignUse{uuid: d.UUID, total: int64(d.Memory)}
+		if name := gpu.LockName(cfg.Source, d); name != "" && cfg.LockDir != "" && d.Memory > 0 {
+			foreign.lock.path = filepath.Join(cfg.LockDir, name)
+		}
+		m.offered = append(m.offered, device{Device: d, foreign: foreign, freeShare: Whole, freeMemory: int64(d.Memory)})
 	}
 	return m
 }
@@ -101,12 +115,20 @@ func (m *Manager) Run(ctx context.Context) {
 	if m.accounts != nil {
 		wg.Go(func() { m.accounts.writeLoop(ctx) })
 	}
+	defer time.AfterFunc(firstSampleWait, m.retryClaims).Stop()
 	m.monitor.Run(ctx)
 	wg.Wait()
 }
 
-// Close closes the source.
-func (m *Manager) Close() error { return m.cfg.Source.Close() }
+// Close unlocks the devices, and closes the source.
+func (m *Manager) Close() error {
+	m.mu.Lock()
+	for i := range m.offered {
+		m.offered[i].foreign.lock.unlock()
+	}
+	m.mu.Unlock()
+	return m.cfg.Source.Close()
+}
 
 // Count is the number of offered devices.
 func (m *Manager) Count() int { return len(m.offered) }
@@ -183,9 +205,42 @@ func (m *Manager) HasRoom(a Assignment) bool {
 	return room
 }
 
+// HeedForeignUse says whether the coordinator is told what others hold of the devices, and Claim may fail.
+func (m *Manager) HeedForeignUse(heed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.heedsOthers = heed
+}
+
+// Claim reports whether others leave room for a, and if so locks its devices until they are found unused. If not,
+// TakeNews may have something.
+func (m *Manager) Claim(a Assignment) bool {
+	ok := true
+	m.forEachDevice(a, func(d *device) {
+		ok = ok && (!m.heedsOthers || m.knowsOthers && d.foreign.leavesRoomFor(a, d.freeMemory))
+	})
+	m.forEachDevice(a, func(d *device) {
+		if ok && m.heedsOthers {
+			ok = d.foreign.claim()
+		}
+	})
+	return ok
+}
+
+func (m *Manager) retryClaims() {
+	m.mu.Lock()
+	m.knowsOthers = true
+	m.mu.Unlock()
+	if m.cfg.RetryClaims != nil {
+		m.cfg.RetryClaims()
+	}
+}
+
 // Reserve counts a as in use, until Release.
 func (m *Manager) Reserve(a Assignment) {
 	m.forEachDevice(a, func(d *device) {
+		d.foreign.lock.tryLock() // an adopted task has made no Claim
+		d.foreign.claimedAt = time.Now()
 		d.freeShare -= min(d.freeShare, a.ShareMilli)
 		if a.countsMemory(d) {
 			d.freeMemory -= a.MemoryBytes
@@ -196,6 +251,7 @@ func (m *Manager) Reserve(a Assignment) {
 // Release undoes Reserve.
 func (m *Manager) Release(a Assignment) {
 	m.forEachDevice(a, func(d *device) {
+		d.foreign.claimedAt = time.Now()
 		d.freeShare = min(d.freeShare+a.ShareMilli, Whole)
 		if a.countsMemory(d) {
 			d.freeMemory += a.MemoryBytes
@@ -413,7 +469,15 @@ func (m *Manager) TakeNews(diff *SampleDiff, req *volleyv1.ConnectRequest) bool 
 		m.sampleUnsent = false
 		req.Samples = diff.next(m.sample.Readings[:len(m.offered)], m.idle)
 	}
-	return len(req.DeviceEvents) > 0 || req.Samples != nil
+	for i := range m.offered {
+		if use := m.offered[i].foreign.told; m.heedsOthers && use != diff.foreign[i] {
+			if diff.foreign == nil {
+				diff.foreign = map[int]*volleyv1.ForeignUse{}
+			}
+			diff.foreign[i], req.ForeignUses = use, append(req.ForeignUses, use)
+		}
+	}
+	return len(req.DeviceEvents)+len(req.ForeignUses) > 0 || req.Samples != nil
 }
 
 // handleEvent is called by the monitor.
@@ -457,9 +521,18 @@ func (m *Manager) handleSample(s *gpu.Sample) {
 	if m.accounts != nil {
 		m.accounts.writeSoon()
 	}
+	users := make([]string, m.Count())
+	for i := range users {
+		users[i] = describeLargestUser(s, i, m.userNames)
+	}
 	m.mu.Lock()
 	s.CopyTo(&m.sample)
+	for i := range m.offered {
+		d := &m.offered[i]
+		d.foreign.observe(s, i, !d.isUnused(), users[i])
+	}
 	m.idle, m.sampleUnsent = idle, true
 	m.mu.Unlock()
+	m.retryClaims()
 	m.cfg.Wake()
 }

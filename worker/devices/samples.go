@@ -33,6 +33,8 @@ type row [len(columns)]uint64
 
 // SampleDiff remembers what one session has sent. The zero value has sent nothing.
 type SampleDiff struct {
+	foreign map[int]*volleyv1.ForeignUse // by position
+
 	rows []row
 	idle []*volleyv1.IdleTask
 	sent bool

@@ -9,7 +9,9 @@ import (
 	"math"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +28,8 @@ type Fake struct {
 	units   []fakeUnit
 	closed  chan struct{}
 	close   func()
+	// machine is the same for fakes that stand for the same GPUs; empty: there is no other.
+	machine string
 
 	mu    sync.Mutex
 	cards []fakeCard
@@ -96,6 +100,27 @@ func (s *Script) Open(id string, log *slog.Logger) *Fake {
 	f := newFake(s.script, id, time.Now)
 	log.Warn("using fake GPUs from a script", "file", s.file, "devices", len(f.devices))
 	return f
+}
+
+// OpenShared is Open for the GPUs of this machine: all who open the same file in this way compete for them.
+func (s *Script) OpenShared(id string, log *slog.Logger) *Fake {
+	f := s.Open(id, log)
+	if file, err := filepath.Abs(s.file); err == nil && !strings.HasPrefix(file, "/dev/") {
+		f.machine = uuid.NewSHA1(uuid.NameSpaceURL, []byte(file)).String()
+	}
+	return f
+}
+
+// LockName returns a file name that all processes of this machine have for a device of src; empty: no other has the device.
+func LockName(src Source, d Device) string {
+	switch fake, isFake := src.(*Fake); {
+	case !isFake:
+		return strings.ReplaceAll(d.UUID, "/", "_") // as in MIG instances before driver R470
+	case fake.machine == "":
+		return ""
+	default:
+		return fmt.Sprintf("fake-%s.%d.%d", fake.machine, d.Index, d.GPUInstance)
+	}
 }
 
 // OpenFake is ReadScript and Open.

@@ -57,6 +57,9 @@ type Job struct {
 // Reuses reports whether results of earlier jobs count for this one.
 func (j *Job) Reuses() bool { return j.submission.Reuse }
 
+// NoteTableChanged makes SubmitOrJoin read the job's table again, as after a job that it has joined.
+func (j *Job) NoteTableChanged() { j.hasJoined = true }
+
 // withSteps returns the job and, if it is a flow, its steps.
 func (j *Job) withSteps() []*jobfile.Loaded { return append([]*jobfile.Loaded{j.Loaded}, j.Steps...) }
 

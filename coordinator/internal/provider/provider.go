@@ -33,6 +33,14 @@ type Provider interface {
 	Close() error
 }
 
+// HostProvider is a Provider of machines that stay, and that may be out of reach for a while. These methods do not block.
+type HostProvider interface {
+	// AdoptLaunch makes List have a launch of an earlier leader even while its host does not answer.
+	AdoptLaunch(launch *volleyv1.Launch)
+	// HostErrors returns PoolInfo.host_errors.
+	HostErrors() []string
+}
+
 var (
 	// ErrNoCapacity says that an offer cannot be had now. Another one may.
 	ErrNoCapacity = errors.New("no capacity")

@@ -90,6 +90,21 @@ func (f *fleet) closeProvider() {
 	}
 }
 
+// hostErrors returns PoolInfo.host_errors.
+func (f *fleet) hostErrors() (texts []string) {
+	if f.offers == nil { // the provider may be opening, which blocks
+		return nil
+	}
+	f.opening.Lock()
+	defer f.opening.Unlock()
+	if hosts, ok := f.provider.(provider.HostProvider); ok {
+		for _, text := range hosts.HostErrors() {
+			texts = append(texts, storedText(text))
+		}
+	}
+	return texts
+}
+
 func (f *fleet) hasCalls() bool {
 	return f.offersCall.isRunning || f.listCall.isRunning || f.sweepCall.isRunning
 }
@@ -167,7 +182,15 @@ func (f *fleet) listInterval(now time.Time) time.Duration {
 
 func (f *fleet) listLaunches(r *round) {
 	var list []provider.Status
+	launches := f.launches
 	f.callProvider(r, "list", &f.listCall, func(ctx context.Context, p provider.Provider) (err error) {
+		if hosts, ok := p.(provider.HostProvider); ok {
+			for _, launch := range launches {
+				if launch.State == launchRunning {
+					hosts.AdoptLaunch(launch)
+				}
+			}
+		}
 		list, err = p.List(ctx)
 		return err
 	}, func(err error) {

@@ -125,6 +125,11 @@ func (l *loop) decide(r *round) {
 			current[f.pool], in.Pools = f, append(in.Pools, f.preparePlan(r, p.GetPausedReason()))
 		}
 	}
+	hostErrors := map[string][]string{}
+	for pool, f := range current {
+		hostErrors[pool] = f.hostErrors()
+	}
+	r.st.Pools().SetHostErrors(hostErrors)
 	decisions := Plan(in)
 	l.memory = decisions.Memory
 	r.st.Pools().SetMachineWaits(decisions.Waits)

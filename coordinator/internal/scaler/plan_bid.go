@@ -96,6 +96,15 @@ func (b *bid) packOnto(launches []*plannedLaunch, wanted uint64, take bool) (fou
 	for _, l := range launches {
 		before := found
 		for i := 0; i < len(l.rooms) && found < wanted; i++ {
+			if w := l.rooms[i].worker; w != nil && !l.isComing() {
+				isAvoided := scheduler.AvoidsWorker(b.pool.state, b.need.Job, w, b.pool.now)
+				if b.pool.state.Launches().IsOnSSHHost(w) && (isAvoided || scheduler.AwaitsTakenDevices(b.need.Job, w)) {
+					l.neededAt, l.meantFor = b.pool.now, vainKey{} // a new worker there would fare no better
+				}
+				if isAvoided {
+					continue
+				}
+			}
 			if l.rooms[i].worker != nil && b.need.SlotsIn(&l.rooms[i].Room) == 0 {
 				continue
 			}

@@ -6,6 +6,7 @@
 // List asks no host after the first time. Each tunnel ends in a new Unix socket, which the worker finds
 // by a link: after a lost connection, sshd would hold a TCP port for hours.
 //
-// List leaves out a host that has never answered, and End gives up on one that does not. Its worker ends
-// by itself without a tunnel, and the host is asked again until it answers.
+// List leaves out a host that has never answered, except for adopted launches, and End gives up on one that does not.
+// Its worker ends by itself without a tunnel, and the host is asked again until it answers. A launch whose host is out of
+// reach for ten minutes counts as ended only if another host answers: otherwise this machine may be the one that is away.
 package ssh

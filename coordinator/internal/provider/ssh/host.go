@@ -16,6 +16,8 @@ import (
 const (
 	// probeLife is how long the answer to a probe counts, and how long it may take.
 	probeLife = 30 * time.Second
+	// deadAfter is how long a host may be out of reach before its launch is given up for another host that answers.
+	deadAfter = 10 * time.Minute
 	// exitOfSSH is the status of ssh itself when it cannot connect or log in.
 	exitOfSSH = 255
 )
@@ -29,6 +31,8 @@ type host struct {
 	mu       sync.Mutex
 	latest   *probe // nil: the host has to be asked
 	launches map[string]*launch
+	// lastError is that of the last probe.
+	lastError error
 }
 
 // probe is one question to a host. found and err are set when done is closed.
@@ -75,6 +79,7 @@ func (h *host) beginProbe(fresh bool) *probe {
 		h.latest = next
 		h.pool.sessions.Go(func() {
 			next.found, next.err = h.runProbe()
+			h.setError(next.err)
 			close(next.done)
 		})
 	}
@@ -149,16 +154,27 @@ func (h *host) watchLocked(id string) provider.Status {
 	return h.launches[id].status
 }
 
-// keepTunnel connects again and again until the worker has ended.
+// keepTunnel connects again and again until the worker has ended, or its host counts as dead.
 func (h *host) keepTunnel(ctx context.Context, l *launch) {
-	for pause := 250 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
-		retry := time.After(pause) // so a session that has lasted is repeated at once
+	// The pause grows with the outage, so that the end of a short one is noticed soon.
+	const leastPause, mostPause = 250 * time.Millisecond, 10 * time.Second
+	answeredAt := time.Now()
+	for doubtedAt := answeredAt; ; {
+		retry := time.After(min(leastPause+time.Since(answeredAt)/4, mostPause))
+		began := time.Now()
 		found, err := h.client.runWithTunnel(ctx, l.status.LaunchID, "watch")
-		if found["ended"] != nil {
-			h.mu.Lock()
-			l.status.Phase, l.status.Reason = provider.Ended, found.line("log")
-			h.mu.Unlock()
+		switch {
+		case found["ended"] != nil:
+			h.noteEnd(l, found.line("log"))
 			return
+		case found["watching"] != nil && time.Since(began) > time.Second:
+			answeredAt, doubtedAt, retry = time.Now(), time.Now(), time.After(0)
+		case time.Since(doubtedAt) < deadAfter, h.client.tunnelTo == "": // without a tunnel, the worker may be in contact
+		case h.pool.reachesOtherHost(ctx, h) && !h.answersNow():
+			h.noteEnd(l, fmt.Sprintf("its host has not answered for %v, although others do: %v", deadAfter, err))
+			return
+		default:
+			doubtedAt = time.Now()
 		}
 		select {
 		case <-retry:
@@ -169,6 +185,24 @@ func (h *host) keepTunnel(ctx context.Context, l *launch) {
 		}
 		h.pool.Log.Warn("connecting again to an SSH host", "host", h.name, "error", err)
 	}
+}
+
+// answersNow asks anew: this machine's network may have come back a moment ago.
+func (h *host) answersNow() bool {
+	_, err := h.runProbe()
+	return err == nil
+}
+
+func (h *host) noteEnd(l *launch, reason string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l.status.Phase, l.status.Reason = provider.Ended, reason
+}
+
+func (h *host) setError(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.lastError = err
 }
 
 // stopWorker keeps the tunnel until the worker has sent its last reports.

@@ -42,7 +42,7 @@ start() {
 	is_ours "$dir" && return
 	mkdir -m 700 "$dir" && printf 'rm -f "$0"\n%s' "$1" >"$dir/worker.sh" || exit
 	(
-		"$(command -v bash || echo sh)" "$dir/worker.sh" >"$dir/log" 2>&1 &
+		VOLLEY_SSH_LAUNCH=$launch "$(command -v bash || echo sh)" "$dir/worker.sh" >"$dir/log" 2>&1 &
 		echo $! >"$dir/pid"
 		exec >/dev/null 2>&1
 		wait $! && rm -rf "$dir"
@@ -58,6 +58,7 @@ watch() {
 		trap exit PIPE HUP
 		is_ours "$dir" && link_socket
 	fi
+	answer watching yes
 	while is_alive || { sleep 1 && is_alive; }; do # a process has no arguments during exec
 		[ -z "$socket" ] || [ -S "$dir/coordinator" ] || link_socket
 		echo || exit # fails when the coordinator has gone

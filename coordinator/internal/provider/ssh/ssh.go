@@ -82,6 +82,9 @@ func (p *sshProvider) Offers(ctx context.Context) ([]*volleyv1.Offer, error) {
 		if found, err := probe.wait(ctx); err != nil {
 			p.Log.Warn("an SSH host cannot be used now", "host", offer.Name, "error", err)
 			silent = append(silent, offer)
+			if !probe.isDone() {
+				p.hosts[i].setError(fmt.Errorf("no answer within %v", offersPatience))
+			}
 		} else {
 			setProbedSize(offer, found)
 			proto.Merge(offer.Size, p.Settings.GetSize())
@@ -155,6 +158,36 @@ func (p *sshProvider) List(ctx context.Context) (all []provider.Status, err erro
 	}
 	hosts.Wait()
 	return slices.Concat(launches...), ctx.Err()
+}
+
+func (p *sshProvider) AdoptLaunch(launch *volleyv1.Launch) {
+	if h := p.findHost(launch.GetOffer().GetName()); h != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.watchLocked(launch.GetId())
+	}
+}
+
+func (p *sshProvider) HostErrors() (all []string) {
+	for _, h := range p.hosts {
+		h.mu.Lock()
+		if h.lastError != nil {
+			all = append(all, fmt.Sprintf("%s: %v", h.name, h.lastError))
+		}
+		h.mu.Unlock()
+	}
+	return all
+}
+
+// reachesOtherHost blocks until it knows whether any host but that one answers.
+func (p *sshProvider) reachesOtherHost(ctx context.Context, than *host) bool {
+	return slices.ContainsFunc(p.hosts, func(h *host) bool {
+		if h == than {
+			return false
+		}
+		_, err := h.beginProbe(true).wait(ctx)
+		return err == nil
+	})
 }
 
 func (p *sshProvider) End(ctx context.Context, launchID string) error {

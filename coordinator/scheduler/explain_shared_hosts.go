@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxNamedObstacles is how many taken GPUs, and how many avoided nodes, an explanation names.
+const maxNamedObstacles = 3
+
+// explainSharedHosts adds the GPUs that others have taken from a job with ready tasks, and the nodes that it avoids.
+// now is in Unix milliseconds.
+func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r *volleyv1.ExplainJobResponse) {
+	if j.WaitingIn() == nil || r.GetTier() == volleyv1.WaitTier_WAIT_TIER_LIMIT {
+		return
+	}
+	var taken, avoided []string
+	for _, w := range s.Workers() {
+		if w.Status != state.NodeReady || !j.Place.Matches(w) {
+			continue
+		}
+		if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
+			avoided = append(avoided, s.Launches().HostOf(w))
+		}
+		if !AwaitsTakenDevices(j, w) {
+			continue
+		}
+		for i, d := range w.Devices() {
+			if d.Foreign != nil && len(taken) < maxNamedObstacles {
+				taken = append(taken, fmt.Sprintf("on GPU %d of %s, %s", i, s.Launches().HostOf(w), d.Foreign.GetReason()))
+			}
+		}
+	}
+	switch {
+	case len(taken) == 0:
+	case couldEverStart(s, j.WaitingIn()):
+		r.Reason += "; " + strings.Join(taken, "; ")
+	default:
+		r.Tier, r.BlockCause = volleyv1.WaitTier_WAIT_TIER_CAPACITY, notBlocked
+		r.Reason = what + " waits for a GPU that others use: " + strings.Join(taken, "; ")
+		r.Remedy = "wait, or ask for a share that fits; a worker with VOLLEY_USE_BUSY_GPUS=1 uses such GPUs all the same"
+	}
+	if len(avoided) > 0 {
+		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where its tasks have failed"
+	}
+}
+
+// AwaitsTakenDevices reports whether the worker is large enough for a task of the job, and would have more room if
+// others left its GPUs.
+func AwaitsTakenDevices(j *state.Job, w *state.Worker) bool {
+	if !w.HasTakenDevice(j.Shape) || !j.Place.MayMatch(w) {
+		return false
+	}
+	return fits(state.PlannedWorker(w.Hello).EmptyRoom(), j.Shape) >= uint64(max(j.Spec.GetMultiNode().GetRanksPerNode(), 1))
+}
