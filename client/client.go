@@ -3,6 +3,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -628,6 +629,34 @@ func (c *Client) StoreImage(ctx context.Context, img *volleyv1.Image, open func(
 	return c.uploadMissing(ctx, uploads, blobsAtOnce)
 }
 
+// FindSharedPaths asks the ready nodes that could run a job whether they can read up to 64 absolute paths. The
+// cluster must know format 9.
+func (c *Client) FindSharedPaths(ctx context.Context, spec *volleyv1.JobSpec, paths []string) (*volleyv1.SharedPaths, error) {
+	brief := &volleyv1.JobSpec{Queue: spec.GetQueue(), Placement: spec.GetPlacement(), Resources: spec.GetResources(), BaseEnv: spec.GetBaseEnv()}
+	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: brief, FindPaths: paths})
+	return r.GetSharedPaths(), err
+}
+
+// FindMissingBundleBlobs returns those blobs of a bundle that the cluster lacks.
+func (c *Client) FindMissingBundleBlobs(ctx context.Context, digests [][]byte) (missing [][]byte, _ error) {
+	for batch := range slices.Chunk(digests, findBatch) {
+		r, err := call(ctx, c, "find missing files", c.blobs.FindMissingBlobs, &volleyv1.FindMissingBlobsRequest{Digests: batch, OfBundle: true})
+		if err != nil {
+			return nil, err
+		}
+		missing = append(missing, r.GetDigests()...)
+	}
+	return missing, nil
+}
+
+// PutBundleBlob stores a chunk or the index of a bundle. name is that of the data, for errors.
+func (c *Client) PutBundleBlob(ctx context.Context, name string, digest, content []byte) error {
+	op, open := "send "+name, func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }
+	return c.wrap(ctx, op, c.retry(ctx, func() error {
+		return c.putBlobOnce(ctx, op, &volleyv1.PutBlobRequest{Digest: digest, OfBundle: true}, open)
+	}))
+}
+
 // uploadMissing sends what the coordinator lacks, up to atOnce at a time. Equal contents are sent once.
 func (c *Client) uploadMissing(ctx context.Context, uploads []upload, atOnce int) error {
 	senders := map[string]func() error{}
@@ -711,10 +740,11 @@ func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volle
 
 func (c *Client) putBlob(ctx context.Context, path string, digest []byte, open func(context.Context) (io.ReadCloser, error)) error {
 	op := "store file " + path
-	return c.wrap(ctx, op, c.retry(ctx, func() error { return c.putBlobOnce(ctx, op, digest, open) }))
+	return c.wrap(ctx, op, c.retry(ctx, func() error { return c.putBlobOnce(ctx, op, &volleyv1.PutBlobRequest{Digest: digest}, open) }))
 }
 
-func (c *Client) putBlobOnce(ctx context.Context, op string, digest []byte, open func(context.Context) (io.ReadCloser, error)) error {
+// putBlobOnce sends m as the first message.
+func (c *Client) putBlobOnce(ctx context.Context, op string, m *volleyv1.PutBlobRequest, open func(context.Context) (io.ReadCloser, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // aborts the stream on an early return
 	f, err := open(ctx)
@@ -727,7 +757,7 @@ func (c *Client) putBlobOnce(ctx context.Context, op string, digest []byte, open
 		return err
 	}
 	h := sha256.New()
-	m := &volleyv1.PutBlobRequest{Digest: digest}
+	digest := m.GetDigest()
 	buf := make([]byte, blobChunk)
 	// Even an empty file needs a first message, which carries the digest.
 	for first := true; ; first = false {

@@ -40,6 +40,9 @@ type Config struct {
 	// in WorkerStoreDir, and by default that is below DataDir.
 	OpenWorkerStore func(context.Context) (objstore.Store, error)
 	WorkerStoreDir  string
+	// LentDir lists files that are served from their places, see package bundle. No call can add to it. It is only for
+	// a coordinator inside a command of the user who owns the files. Empty: there are none.
+	LentDir string
 	// LocalNode is the node beside the coordinator, whose space is measured without its worker. Default: none.
 	LocalNode api.LocalNode
 	// ExpectNoWorkers keeps readers of logs from waiting for workers to reconnect after the start.

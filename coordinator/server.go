@@ -254,7 +254,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.workerFiles = workerstore.NewJobFiles(s.workerStore, c.LocalNode == nil)
 	a.DataDir, a.WorkerFiles, a.LocalNode = c.DataDir, s.workerFiles, c.LocalNode
 	a.Histories = s.dispatch.Histories()
-	a.OpenStore = c.OpenStore
+	a.OpenStore, a.LentDir = c.OpenStore, c.LentDir
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
 	a.Scaler.WantedPools, a.Scaler.LimitInfo = c.WantedPools, s.dispatch.LimitInfo
 	if c.CA == nil && c.Cluster == nil {

@@ -42,6 +42,11 @@ func (in *Instance) Client() *client.Client { return in.client }
 // Dir is the absolute path of the state directory.
 func (in *Instance) Dir() string { return string(in.dir) }
 
+// LentDir lists the large files of the user that the coordinator serves from their places, without a copy.
+func (in *Instance) LentDir() string { return in.dir.path(lentDir) }
+
+const lentDir = "lent"
+
 // ListenAddr is the host:port of Config.Listen, with the actual port. It is empty without one, and
 // in a joined instance.
 func (in *Instance) ListenAddr() string {

@@ -60,6 +60,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
 		WantedPools:        watchWantedPools(d, ep, &isOpen),
 		LocalNode:          workerDir(d.path("worker")),
+		LentDir:            d.path(lentDir),
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -119,6 +120,10 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who request.Caller, dige
 
 // blobsOfJob returns the digests that a submit checks. A spec may have others, which prove nothing.
 func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
+	return append(blobsOutsideBundles(spec), bundle.BlobsOf(bundle.OfJob(spec)...)...)
+}
+
+func blobsOutsideBundles(spec *volleyv1.JobSpec) [][]byte {
 	_, digests := dataset.BlobsOf(points.DataOf(spec))
 	for _, in := range spec.GetInputs() {
 		if hasBlob(spec, in) {
@@ -126,7 +131,7 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 		}
 	}
 	for _, step := range spec.GetFlow().GetSteps() {
-		digests = append(digests, blobsOfJob(step.GetSpec())...)
+		digests = append(digests, blobsOutsideBundles(step.GetSpec())...)
 	}
 	return append(digests, layerBlobs(spec.GetContainer().GetImage())...)
 }

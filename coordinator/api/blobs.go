@@ -26,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,6 +43,7 @@ type BlobService struct {
 	receipts uploadReceipts
 	// outputs is nil without an object store; outputs are blobs then.
 	outputs *outputstore.Store
+	lender  bundle.Lender
 	claims  *filesweep.Claims
 	sweeper *filesweep.Sweeper
 }
@@ -50,6 +52,10 @@ type BlobService struct {
 func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
 	out := &volleyv1.FindMissingBlobsResponse{}
 	s.claimForCaller(ctx, req.GetDigests()...)
+	if req.GetOfBundle() {
+		missing, err := findMissingBundleBlobs(ctx, s, req.GetDigests())
+		return &volleyv1.FindMissingBlobsResponse{Digests: missing}, err
+	}
 	var stored [][]byte
 	for n, d := range req.GetDigests() {
 		// The caller is about to submit a job with this blob, so protect it from
@@ -107,7 +113,12 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	digest := m.GetDigest()
 	s.claimForCaller(stream.Context(), digest)
 	existed, _ := s.store.Has(digest) // Create reports a bad digest
-	if err := receiveBlob(s, digest, m, stream.Recv); err != nil {
+	if m.GetOfBundle() && s.outputs != nil {
+		err = receiveIntoObjectStore(s, m, stream)
+	} else {
+		err = receiveBlob(s, digest, m, stream.Recv)
+	}
+	if err != nil {
 		return err
 	}
 	who := request.RightsOf(stream.Context())
@@ -159,6 +170,9 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if err != nil {
 		return err
 	}
+	if err := checkBundlesStored(ctx, s, spec.GetBundles()...); err != nil {
+		return err
+	}
 	hidden, err := s.hiddenFromSubmit(ctx, all)
 	if err != nil {
 		return err
@@ -177,6 +191,11 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 			return err
 		}
 		digests = append(digests, digest)
+	}
+	if ofBundles := bundle.BlobsOf(bundle.OfJob(spec)...); s.outputs == nil {
+		digests = append(digests, ofBundles...)
+	} else if len(ofBundles) > 0 {
+		s.claims.NoteSubmitted(request.RightsOf(ctx).User, ofBundles)
 	}
 	if len(digests) == 0 {
 		return nil
@@ -202,6 +221,9 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 		if err := s.checkStored(ctx, hidden, digest, "map.data"); err != nil {
 			return nil, err
 		}
+	}
+	if b := points.DataOf(spec).GetBundle(); b != nil {
+		return digests, checkBundlesStored(ctx, s, b)
 	}
 	return digests, nil
 }
@@ -277,6 +299,11 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 		storeErr = err
 	}
 	f, err := s.Open(ctx, digest)
+	if errors.Is(err, blob.ErrNotFound) {
+		if found, err := sendLentBlob(&s.lender, digest, offset, send); found {
+			return err
+		}
+	}
 	if err != nil {
 		return request.ToStatus(cmp.Or(storeErr, err))
 	}
@@ -297,6 +324,18 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 			return status.Errorf(codes.Internal, "read blob: %v", err)
 		}
 	}
+}
+
+// ReadBundleBlob returns a chunk or the index of a bundle, wherever it is kept.
+func (s *BlobService) ReadBundleBlob(ctx context.Context, digest []byte) (content []byte, err error) {
+	err = s.sendBlob(ctx, digest, 0, func(part []byte) error {
+		if len(content)+len(part) > bundle.MaxBlobBytes {
+			return request.Invalid("blob %x is too large for a bundle", digest)
+		}
+		content = append(content, part...)
+		return nil
+	})
+	return content, err
 }
 
 // sendFromObjectStore sends an output that this coordinator does not have as a blob.
@@ -327,7 +366,7 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 	if err != nil || len(all) == 0 && s.outputs == nil {
 		return 0, err
 	}
-	named, err := s.Referenced(ctx)
+	named, err := s.findReferenced(ctx, true)
 	if err != nil {
 		return 0, err
 	}
@@ -370,7 +409,7 @@ func (s *BlobService) SweepDeleted(ctx context.Context) error {
 
 // referencedWithOutputs is Referenced with the outputs of all jobs.
 func (s *BlobService) referencedWithOutputs(ctx context.Context) (map[string]bool, error) {
-	named, err := s.Referenced(ctx)
+	named, err := s.findReferenced(ctx, true)
 	if err == nil {
 		_, err = jobresults.AddOutputFiles(ctx, s.engine, s, named)
 	}
@@ -382,8 +421,14 @@ const jobsPerView = 256
 
 // Referenced returns the digests that the jobs, schedules, active definitions and loaded images in this
 // coordinator's state reference. The blobs of a job that is submitted meanwhile are safe, because
-// the submit has just marked them as used. Outputs are left to jobresults.AddOutputFiles.
+// the submit has just marked them as used. Outputs are left to jobresults.AddOutputFiles, and bundles
+// count only without an object store.
 func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
+	return s.findReferenced(ctx, s.outputs == nil)
+}
+
+func (s *BlobService) findReferenced(ctx context.Context, withBundles bool) (map[string]bool, error) {
+	var bundles []*volleyv1.Bundle
 	var ids []uint64
 	var loaded []*volleyv1.Image
 	var definitions []*volleyv1.Definition
@@ -396,12 +441,14 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	}
 	named := map[string]bool{}
 	for _, stored := range schedules {
-		for _, digest := range blobsOfJob(stored.GetSchedule().GetSpec()) {
+		bundles = append(bundles, bundle.OfJob(stored.GetSchedule().GetSpec())...)
+		for _, digest := range blobsOutsideBundles(stored.GetSchedule().GetSpec()) {
 			named[string(digest)] = true
 		}
 	}
 	for _, d := range definitions {
-		for _, digest := range blobsOfJob(d.GetSpec()) {
+		bundles = append(bundles, bundle.OfJob(d.GetSpec())...)
+		for _, digest := range blobsOutsideBundles(d.GetSpec()) {
 			named[string(digest)] = true
 		}
 	}
@@ -423,16 +470,24 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 					last = j.Spec.GetInputs()
 					others := layerBlobs(j.Spec.GetContainer().GetImage())
 					if j.Spec.GetFlow() != nil {
-						others = blobsOfJob(j.Spec)
+						others = blobsOutsideBundles(j.Spec)
 					}
 					for _, digest := range others {
 						named[string(digest)] = true
 					}
 					jobresults.AddResultBlobs(named, j)
+					bundles = append(bundles, bundle.OfJob(j.Spec)...)
 				}
 			}
 		}); err != nil {
 			return nil, err
+		}
+	}
+	if withBundles {
+		for _, b := range slices.Compact(bundles) { // successive jobs share theirs
+			for _, digest := range bundle.BlobsOf(b) {
+				named[string(digest)] = true
+			}
 		}
 	}
 	return named, nil

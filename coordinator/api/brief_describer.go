@@ -123,7 +123,7 @@ func briefSpec(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 		m.Set(f, v)
 		return true
 	})
-	out.Space, out.Inputs = nil, nil
+	out.Space, out.Inputs, out.Bundles = nil, nil, nil
 	return out
 }
 

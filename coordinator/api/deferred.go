@@ -105,7 +105,7 @@ func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	work.Deferred.Reuse, work.Deferred.KeepDone = false, false
 	if records, m := work.Deferred.GetRecords(), work.GetSpace().GetMap(); records != nil {
 		records.ReadAt = 0
-		if len(m.GetData().GetCopies()) == 0 { // a copy is kept if workers do not have the table
+		if len(m.GetData().GetCopies()) == 0 && m.GetData().GetBundle() == nil { // a copy is kept if workers do not have the table
 			m.Data, m.Format = nil, records.GetFormat()
 		}
 	}

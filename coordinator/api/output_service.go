@@ -47,7 +47,7 @@ func (s *outputService) PutOutput(stream grpc.ClientStreamingServer[volleyv1.Put
 	}
 	s.blobs.claims.ClaimForJob(m.GetJob(), m.GetDigest())
 	if s.blobs.outputs != nil {
-		err = s.blobs.outputs.Put(stream.Context(), m.GetDigest(), &outputReader{m.GetData(), stream})
+		err = s.blobs.outputs.Put(stream.Context(), m.GetDigest(), &outputReader{m.GetData(), func() (dataMessage, error) { return stream.Recv() }})
 	} else {
 		err = s.putAsBlob(m, stream)
 	}
@@ -132,15 +132,17 @@ func newOutputObjectStore(c Config) *outputstore.Store {
 	})
 }
 
-// outputReader reads the content in a call of PutOutput.
+// outputReader reads the content in a call of PutOutput or PutBlob.
 type outputReader struct {
-	unread []byte
-	stream volleyv1.OutputService_PutOutputServer
+	unread  []byte
+	receive func() (dataMessage, error)
 }
+
+type dataMessage interface{ GetData() []byte }
 
 func (r *outputReader) Read(p []byte) (int, error) {
 	for len(r.unread) == 0 {
-		m, err := r.stream.Recv()
+		m, err := r.receive()
 		if err != nil {
 			return 0, err
 		}

@@ -486,6 +486,9 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 
 // PlanJob implements JobService.
 func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+	if len(req.GetFindPaths()) > 0 {
+		return findSharedPaths(ctx, s, req)
+	}
 	if req.GetReadsOnly() {
 		return planner.ListUsedInPlace(ctx, s.engine, req.GetSpec())
 	}

@@ -191,6 +191,15 @@ func (s *Store) Keep(digest []byte) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
+	return s.KeepUnverified(digest)
+}
+
+// KeepUnverified is Keep without reading the blob, for gigabytes of them. Open and Scrub still find damage.
+func (s *Store) KeepUnverified(digest []byte) (bool, error) {
+	p, err := s.path(digest)
+	if err != nil {
+		return false, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()

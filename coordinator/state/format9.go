@@ -12,6 +12,9 @@ const FormatScores = 9
 
 // needsFormat9 reports whether a worker without Hello.knows_format9 would ignore something that the tasks of a job need.
 func needsFormat9(spec *volleyv1.JobSpec) bool {
+	if len(spec.GetBundles()) > 0 || spec.GetSpace().GetMap().GetData().GetBundle() != nil {
+		return true
+	}
 	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 || c.GetWholeDir() || c.GetRank0Saves() {
 		return true
 	}

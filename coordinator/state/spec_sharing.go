@@ -29,6 +29,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Opened, earlier.GetOpened(), shareString)
 	shareList(&spec.Env, earlier.GetEnv(), shareMessage)
 	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
+	shareList(&spec.Bundles, earlier.GetBundles(), shareMessage)
 	shareList(&spec.Labels, earlier.GetLabels(), shareMessage)
 	shareList(&spec.Tags, earlier.GetTags(), shareMessage)
 	shareList(&spec.Notify, earlier.GetNotify(), shareMessage)

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -280,6 +281,11 @@ func (s *OutputStore) Digests(ctx context.Context, named map[string]bool) ([][]b
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		for _, id := range st.JobIDs() {
 			AddResultBlobs(named, st.Job(id))
+			if m := st.Job(id).Spec.GetSpace().GetMap(); m.GetData().GetBundle() != nil && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES {
+				for _, digest := range bundle.BlobsOf(m.GetData().GetBundle()) { // results show the cells of a table
+					named[string(digest)] = true
+				}
+			}
 		}
 	}); err != nil {
 		return nil, err

@@ -295,6 +295,9 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 }
 
 func checkInputs(spec *volleyv1.JobSpec) error {
+	if len(spec.GetBundles()) > len(spec.GetInputs()) {
+		return request.Invalid("bundles: there are %d for %d inputs", len(spec.GetBundles()), len(spec.GetInputs()))
+	}
 	seen := map[string]bool{}
 	start, layout := sharding.StartSubdir(spec), spec.GetLayout()
 	for _, dir := range append([]string{layout.GetUvProject()}, layout.GetEditableDirs()...) {
@@ -320,6 +323,8 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 			return request.Invalid("inputs[%d] %s: external %q must be an absolute path", n, request.Clip(p), request.Clip(in.GetExternal()))
 		case in.GetLink() != "" && escapesRoot(at, in.GetLink()):
 			return request.Invalid("inputs[%d] %s: the link to %q must be relative and must not lead out of the job's directory", n, request.Clip(p), request.Clip(in.GetLink()))
+		case in.GetBundle() > 0 && (in.GetExternal() == "" || int64(in.GetBundle()) > int64(len(spec.GetBundles()))):
+			return request.Invalid("inputs[%d] %s: bundle %d needs external, and one of the job's %d bundles", n, request.Clip(p), in.GetBundle(), len(spec.GetBundles()))
 		case moreThanOne(in.GetExternal() != "" || in.GetDirectory(), in.GetLink() != "", in.GetArchive()):
 			return request.Invalid("inputs[%d] %s: set only one of link, archive, and external or directory", n, request.Clip(p))
 		}
