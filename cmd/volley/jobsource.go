@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -165,10 +166,13 @@ func askExistingCoordinator(ctx context.Context, a *app, ifNone error, ask func(
 	return a.withRejoiningSession(ctx, ask)
 }
 
-// newSubmitter returns a submitter that prints when it stores a large layer of an image.
+// newSubmitter returns a submitter that prints when it stores large data or a large layer of an image.
 func newSubmitter(a *app, s *session) *submit.Submitter {
 	return &submit.Submitter{Client: s.Client, Embedded: s.embedded, OnLargeLayer: func(image string, bytes int64) {
 		fmt.Fprintf(a.err, "storing %s of the image %s\n", render.Bytes(bytes), render.Clean(image))
+	}, OnTransfer: func(what string) (func(done, total int64), func()) {
+		bar := progress.NewTransfer(a.err, a.terminal(a.err), what)
+		return bar.Update, bar.Close
 	}}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -38,7 +39,11 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			set, err = dataset.Open(ctx, spec, blobs)
 		}
 		if err == nil {
-			set = set.OnThisNode()
+			set, err = set.OnThisNode(ctx, func(context.Context, *bundle.Index) (string, error) {
+				return "", errors.New("the copy of the map's files is not at hand, so its last records run again")
+			})
+		}
+		if err == nil {
 			reader := set.NewReader(ctx)
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
@@ -69,5 +74,8 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 func encodeDataSet(spec *volleyv1.JobSpec) ([]byte, error) {
 	m := proto.CloneOf(spec.GetSpace().GetMap())
 	m.Data.Identities, m.Data.StatIdentities, m.Data.EarlierRows = nil, nil, nil
+	if b := m.Data.Bundle; b != nil {
+		b.Chunks = nil // the index has them too
+	}
 	return proto.Marshal(&volleyv1.JobSpec{SubmitDir: spec.GetSubmitDir(), Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/inputcheck"
@@ -98,9 +99,10 @@ type Prepared struct {
 
 	// Of a map with Map.data.
 	data          dataSet
-	dataBlobs     []*volleyv1.Input // what data has in the store of inputs
-	encodedData   []byte            // see encodeDataSet
-	tracksRecords bool              // see sharding.TracksRecords
+	dataBlobs     []*volleyv1.Input  // what data has in the store of inputs
+	bundles       []*hostcache.Entry // the copies of large data that the job holds
+	encodedData   []byte             // see encodeDataSet
+	tracksRecords bool               // see sharding.TracksRecords
 	// orderRefuted: a task has shown that the program does not write one row for each record.
 	orderRefuted *atomic.Bool
 	// warnedOfOrder: a task has said that its rows were matched by their order alone.
@@ -189,8 +191,13 @@ func (p *Prepared) ClaimObjects(t *Task) {
 // for which ClaimObjects was called. It needs FetchesObjects, and may be called under the agent's lock.
 func (p *Prepared) RemoveUnclaimedObjects() { p.data.objects.RemoveUnclaimed() }
 
-// removeObjects removes the fetched objects of a job that has no tasks any more. p may be nil.
+// removeObjects removes the fetched objects of a job that has no tasks any more, and releases its bundles. p may be nil.
 func (p *Prepared) removeObjects() error {
+	if p != nil {
+		for _, entry := range p.bundles {
+			entry.Release()
+		}
+	}
 	if !p.FetchesObjects() {
 		return nil
 	}

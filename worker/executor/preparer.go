@@ -109,7 +109,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 		return nil, err
 	}
 	if err := p.prepareInputs(ctx, j, prep); err != nil {
-		return nil, err
+		return nil, errors.Join(err, prep.removeObjects())
 	}
 	err = p.prepareData(ctx, j, prep)
 	if err == nil {
@@ -136,14 +136,20 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 		return nil
 	}
 	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout()})
+	if b := data.GetBundle(); b != nil {
+		digests = append(digests, b.GetIndex()) // held for readLeftovers
+	}
 	if err := p.fetchDataBlobs(ctx, j, prep, digests); err != nil {
 		return err
 	}
-	set, err := dataset.Open(ctx, j.Spec, stagedBlobs{p.stage})
+	fetcher := newBundleFetcher(p, j, prep)
+	set, err := dataset.Open(ctx, j.Spec, fetcher)
 	if err != nil {
 		return err
 	}
-	prep.data.Set = set.OnThisNode()
+	if prep.data.Set, err = set.OnThisNode(ctx, fetcher.extract); err != nil {
+		return err
+	}
 	if _, isFiles := set.File(0); !isFiles || prep.data.UsesCopies() {
 		if err := p.fetchDataBlobs(ctx, j, prep, data.GetCopies()); err != nil {
 			return err
@@ -181,6 +187,11 @@ func (p *preparer) fetchDataBlobs(ctx context.Context, j *Job, prep *Prepared, d
 // prepareInputs fetches the input files of j and builds its project from them.
 func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) error {
 	prep.inputs = withRealNames(j.Spec.GetInputs())
+	placed, err := newBundleFetcher(p, j, prep).placeInputs(ctx, prep.inputs)
+	if err != nil {
+		return err
+	}
+	prep.inputs = placed
 	watched := prep.inputs
 	if j.Spec.GetSubmitDir() != "/" {
 		// Tasks open these by their absolute path, or do without them on a node that lacks them.
@@ -191,7 +202,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		})
 	}
 	for _, in := range watched {
-		if path := in.GetExternal(); path != "" {
+		if path := in.GetExternal(); path != "" && in.GetBundle() == 0 {
 			prep.external = append(prep.external, path)
 		}
 	}

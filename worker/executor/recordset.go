@@ -141,6 +141,11 @@ func (b stagedBlobs) Open(_ context.Context, digest []byte) (*os.File, error) {
 	return os.Open(b.store.PathOf(blobInput(digest)))
 }
 
+// ReadBundleBlob implements dataset.BundleBlobs for those that are still there.
+func (b stagedBlobs) ReadBundleBlob(_ context.Context, digest []byte) ([]byte, error) {
+	return readBundleBlobFile(b.store.PathOf(blobInput(digest)))
+}
+
 // blobInput describes a blob of a data set as an input.
 func blobInput(digest []byte) *volleyv1.Input {
 	return &volleyv1.Input{Path: "the data of the map", Digest: digest, Size: stage.UnknownSize, Mode: 0o644}

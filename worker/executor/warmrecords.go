@@ -29,7 +29,7 @@ func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 	t, data := m.task, m.slot.prep.data
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: data.files, objects: t.Objects, stopped: t.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
-	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3(), &t.job.warmHistory.hasWorked
+	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3() || data.FetchesChunks(), &t.job.warmHistory.hasWorked
 	queue.LacksErrorColumn = !m.spec.GetData().GetOpenColumns() && !slices.Contains(m.spec.GetData().GetColumns(), "error")
 	if m.reader.HasPieces() {
 		queue.Pieces = source

@@ -62,7 +62,8 @@ func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.Job
 		}
 	}
 	for _, in := range inputs {
-		if in.GetExternal() != "" && !in.GetDirectory() && len(in.GetDigest()) > 0 {
+		isCopy := in.GetBundle() != 0 // verified when it was fetched, and read-only
+		if in.GetExternal() != "" && !isCopy && !in.GetDirectory() && len(in.GetDigest()) > 0 {
 			add(sharding.InputName(in), in)
 		}
 	}

@@ -94,12 +94,22 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 			m.Warnings = []string{"the records are those of the submit: " + render.Clean(why)}
 		}
 	}
+	wasSent := jobfile.SendsFiles(m) || m.GetData().GetBundle() != nil
 	warnings, err := finishSpec(ctx, c, j, d.GetDependsOn())
 	if e, ok := errors.AsType[*jobfile.Error](err); ok {
 		return errors.New("on the worker: " + withoutPosition(e.Diagnostics[0]))
 	}
 	if err != nil {
 		return err
+	}
+	if records := j.UnsentData(); wasSent && len(records) > 0 {
+		obstacle, err := dataSender{Submitter: &Submitter{Client: c}}.sendBundle(ctx, records[0])
+		if err != nil {
+			return err
+		}
+		if obstacle != "" {
+			warnings = append(warnings, "the records are not sent: "+render.Clean(obstacle))
+		}
 	}
 	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), spec)
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/embedded"
-	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -48,6 +47,8 @@ type Submitter struct {
 	Retry func(ctx context.Context, call func() error) error
 	// OnLargeLayer is called before a large layer of an image is stored.
 	OnLargeLayer func(image string, bytes int64)
+	// OnTransfer is called before large data is read or sent. Calls of update, with bytes, may be concurrent.
+	OnTransfer func(what string) (update func(done, total int64), end func())
 
 	// prepared has the last job of each name that Prepare has seen, and checkedQueues their queues.
 	prepared      map[string]*volleyv1.JobSpec
@@ -106,12 +107,12 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 		hasOwnPrograms := j.Spec.GetContainer() != nil
 		j.Spec.BaseEnv = slices.DeleteFunc(env, func(v string) bool { return hasOwnPrograms && strings.HasPrefix(v, "PATH=") })
 	}
-	if (s.Embedded == nil || o.Remote) && j.Spec.GetWorkdir() == "" {
-		warnings = append(warnings, largeFileWarnings(j.Spec)...)
+	warnings, err := dataSender{s, j, o}.sendLargeData(ctx)
+	if err != nil {
+		return warnings, err
 	}
-	if m := j.Spec.GetSpace().GetMap(); o.SendData && m.GetData().GetSharedPath() != "" {
-		warnings = append(warnings, fmt.Sprintf("%s is not sent, so nodes need it at the same path: a map sends at most %s, and no files that need others beside them",
-			render.Clean(m.GetOver()), render.Bytes(dataset.MaxSentBytes)))
+	if s.Embedded == nil || o.Remote {
+		warnings = append(warnings, warnOfInputsInPlace(j)...)
 	}
 	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && !j.Spec.GetResults().GetWrittenByTasks() && sandbox.PathToShow(to+"/part", "") != "" {
 		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
@@ -233,18 +234,14 @@ func (s *Submitter) fitToCluster(ctx context.Context, j *Job) (warnings []string
 	return append(warnings, older+": until their upgrade, a map has no rows, its shards fail and run again whole, and workers read the data at this path"), nil
 }
 
-// largeFileWarnings says that files too large to send must be at the same path on the nodes.
-func largeFileWarnings(spec *volleyv1.JobSpec) []string {
-	large := slices.DeleteFunc(slices.Clone(spec.GetInputs()), func(in *volleyv1.Input) bool { return in.External == "" || sharding.IsOutside(in) })
-	if len(large) == 0 {
-		return nil
+// warnOfInputsInPlace names the first input that is never sent, such as a folder that tasks write to through a link.
+func warnOfInputsInPlace(j *jobfile.Loaded) []string {
+	for i, in := range j.Spec.GetInputs() {
+		if in.External != "" && in.Bundle == 0 && !sharding.IsOutside(in) && j.Spec.GetWorkdir() == "" && !j.Inputs[i].CanBeSent {
+			return []string{render.Clean(fmt.Sprintf("%s is used in place: nodes need %s at the same path, for example on a shared file system", in.Path, in.External))}
+		}
 	}
-	largest, verb := slices.MaxFunc(large, func(a, b *volleyv1.Input) int { return cmp.Compare(a.Size, b.Size) }), "is"
-	if len(large) > 1 {
-		verb = "and " + render.Plural(len(large)-1, "other large file") + " are"
-	}
-	return []string{fmt.Sprintf("%s (%s) %s too large to send: nodes need %s at the same path, for example on a shared file system",
-		render.Clean(largest.Path), render.Bytes(largest.Size), verb, render.Clean(largest.External))}
+	return nil
 }
 
 func (s *Submitter) storeLocalImage(ctx context.Context, j *jobfile.Loaded) error {

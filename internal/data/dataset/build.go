@@ -45,7 +45,8 @@ type BuildOptions struct {
 	CacheDir string
 	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
 	Temporary bool
-	// Send: nodes may not see local files, so they are copied to blobs, up to MaxSentBytes.
+	// Send: nodes may not see local files, so the caller makes a bundle of them (Set.CutBundle). Only a table
+	// that is too small to be worth fetching in parts is copied.
 	Send bool
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
@@ -101,7 +102,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
-	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6}, nil
+	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}, nil
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
@@ -278,10 +279,6 @@ func (b *builder) countRecord(size uint32) error {
 	return nil
 }
 
-func (b *builder) sendsFiles() bool {
-	return b.o.Send && b.at.bucketURL == "" && b.bytes <= MaxSentBytes
-}
-
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
@@ -295,11 +292,6 @@ func (b *builder) addFiles() error {
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
 		var err error
 		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
-			return err
-		}
-	}
-	if b.sendsFiles() {
-		if err := b.copyRecordFiles(); err != nil {
 			return err
 		}
 	}

@@ -17,10 +17,12 @@ import (
 // Built holds the blobs of a new data set until they are uploaded. It is a Blobs. Its methods are safe
 // for concurrent use, except AddToIdentities.
 type Built struct {
-	// firstPath is what DataSet.shared_path is without copies.
-	firstPath string
+	// Sidecars are the paths of the files that tasks read beside their records. The caller of Build sets them.
+	Sidecars []string
 	// ModifiedAt is the time of the newest file, in Unix milliseconds.
 	ModifiedAt int64
+	// Bytes is the size of all files.
+	Bytes int64
 
 	data     *volleyv1.DataSet
 	blobs    *blobFile

@@ -85,7 +85,7 @@ func (r *Reader) AppendPieces(dst []byte, runs ...sharding.Run) (_ []byte, err e
 func (r *Reader) appendFileOfPiece(dst []byte, file int) ([]byte, error) {
 	s := r.set
 	f := s.index.files.at(file)
-	if s.index.tables[file].copy == 0 && s.at.bucketURL == "" {
+	if s.index.tables[file].copy == 0 && s.at.bucketURL == "" && s.sent == nil {
 		if err := s.at.check(f); err != nil {
 			return dst, cmp.Or(sharding.NotOnThisNode(s.at.path(f)), err)
 		}

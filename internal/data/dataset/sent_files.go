@@ -4,15 +4,24 @@ package dataset
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
+	"path/filepath"
+	"slices"
+	"time"
 
-	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/data/bundle"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
-	// MaxSentBytes bounds all files of a data set that BuildOptions.Send copies.
-	MaxSentBytes = 1 << 30
+	// maxWholeTableBytes is the size of a sent table up to which each node gets all of it.
+	maxWholeTableBytes = 2 << 20
+	// maxSnapshotBytes is the size of a table up to which it IsSnapshot. Nodes fetch that in parts of tablePieceBytes.
+	maxSnapshotBytes = 1 << 30
+	tablePieceBytes  = 512 << 10
 	// meanCopyBytes is the mean size of a blob that small files share.
 	meanCopyBytes = 16 << 20
 )
@@ -23,36 +32,80 @@ func endsCopy(f listedFile) bool {
 	return int64(crc32.ChecksumIEEE([]byte(f.name))%meanCopyBytes) < f.size
 }
 
-// copyRecordFiles copies all files of a map over files to blobs, or none if one cannot be opened: a node may be able to.
-func (b *builder) copyRecordFiles() error {
-	buf := make([]byte, 128<<10)
-	for i := range b.found.n {
-		f := b.found.at(i)
-		content, err := b.at.open(b.ctx, f)
-		if err != nil {
-			b.blobs.endBlob()
-			b.data.Copies = nil
-			b.warnings = append(b.warnings, table.Warning{Error: table.Error{Name: f.name, Msg: "cannot be read, so no file of the map is sent"}})
-			return nil //nolint:nilerr // it is a warning
-		}
-		_, err = io.CopyBuffer(b.blobs, io.NewSectionReader(content, 0, f.size), buf)
-		_ = content.Close() // opened for reading
-		if err != nil {
-			return fileError(f.name, err)
-		}
-		if endsCopy(f) || i+1 == b.found.n {
-			b.data.Copies = append(b.data.Copies, b.blobs.endBlob())
-		}
-	}
-	return nil
+// BundleBlobs is a Blobs that can also read those of a bundle, which need not be files on this machine.
+type BundleBlobs interface {
+	ReadBundleBlob(ctx context.Context, digest []byte) ([]byte, error)
 }
 
-// ReadInPlace undoes BuildOptions.Send for a map over files.
-func (b *Built) ReadInPlace() { b.data.Copies, b.data.SharedPath = nil, b.firstPath }
+func openBundle(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*bundle.Reader, error) {
+	source, ok := blobs.(BundleBlobs)
+	if !ok {
+		return nil, errors.New("the sent files of the map cannot be read here")
+	}
+	x, err := bundle.LoadIndex(ctx, data.GetBundle(), source.ReadBundleBlob)
+	if err != nil {
+		return nil, err
+	}
+	return bundle.NewReader(x, source.ReadBundleBlob), nil
+}
 
-// OnThisNode returns s, or a set that UsesCopies if its files were sent and this machine has none of them.
-// One is enough to show a shared file system, on which tasks may have moved or changed the others.
-func (s *Set) OnThisNode() *Set {
+// IsSnapshot reports whether the bundle of the set must outlast a change of its files. Results show the cells of a table.
+func (s *Set) IsSnapshot() bool {
+	bytes := int64(0)
+	for i := range s.index.tables {
+		bytes += s.index.files.at(i).size
+	}
+	return !s.isFiles() && bytes <= maxSnapshotBytes
+}
+
+// CutBundle returns the bundle of a set that is read in place, with Built.Sidecars.
+func (s *Set) CutBundle(ctx context.Context, sidecars []string, o bundle.Options) (*bundle.Index, error) {
+	paths := slices.Clone(sidecars)
+	for i := range s.index.files.n {
+		paths = append(paths, filepath.Clean(s.at.path(s.index.files.at(i))))
+	}
+	o.WholeFolder = len(sidecars) > 0
+	if s.IsSnapshot() {
+		o.PieceBytes = tablePieceBytes
+	}
+	x, err := bundle.Cut(ctx, bundle.CommonFolder(paths), paths, o)
+	for i := 0; err == nil && i < s.index.files.n; i++ {
+		if f := s.index.files.at(i); !x.HasVersion(s.at.path(f), f.size, time.Unix(0, f.modTime).UnixMilli()) {
+			err = fmt.Errorf("%s changed while it was read", f.name)
+		}
+	}
+	return x, err
+}
+
+// OnThisNode returns the set as a worker reads it: in place if this machine has the files, else from what was sent.
+// Records that need the files beside them are read in the directory that extract fills.
+func (s *Set) OnThisNode(ctx context.Context, extract func(context.Context, *bundle.Index) (dir string, _ error)) (*Set, error) {
+	if s.data.GetBundle() == nil {
+		return s.withCopiesIfNeeded(), nil
+	}
+	sent, err := openBundle(ctx, s.data, s.blobs)
+	if err != nil {
+		return nil, err
+	}
+	here := *s
+	switch {
+	case !s.IsSnapshot() && sent.IsInPlace(ctx, time.Time{}):
+		here.sent = nil
+	case sent.IsWholeFolder() && s.isFiles():
+		dir, err := extract(ctx, sent.Index)
+		if err != nil {
+			return nil, err
+		}
+		here.at.inCopy = func(path string) string { return sent.PathIn(dir, path) }
+	default:
+		here.sent = sent
+	}
+	return &here, nil
+}
+
+// withCopiesIfNeeded is OnThisNode for the jobs of earlier releases, which have their files in DataSet.copies. One
+// original is enough to show a shared file system, on which tasks may have moved or changed the others.
+func (s *Set) withCopiesIfNeeded() *Set {
 	if !s.isFiles() || len(s.data.GetCopies()) == 0 {
 		return s
 	}
@@ -71,11 +124,21 @@ func (s *Set) OnThisNode() *Set {
 	return &here
 }
 
+// FetchesChunks reports whether reading a record may wait for the coordinator.
+func (s *Set) FetchesChunks() bool { return s.sent != nil }
+
 // UsesCopies reports whether the records are files that come from WriteCopy.
-func (s *Set) UsesCopies() bool { return s.copied != nil }
+func (s *Set) UsesCopies() bool { return s.copied != nil || s.sent != nil && s.isFiles() }
 
 // WriteCopy writes the content of a record of a set that UsesCopies.
 func (s *Set) WriteCopy(ctx context.Context, record uint64, w io.Writer) error {
+	if s.sent != nil {
+		content, err := s.sent.Open(ctx, s.at.path(s.index.files.at(int(record))))
+		if err == nil {
+			_, err = io.Copy(w, content)
+		}
+		return err
+	}
 	f := s.copied[record]
 	if f.copy > len(s.data.GetCopies()) {
 		return errIndex

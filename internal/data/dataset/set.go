@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -40,6 +41,8 @@ type Set struct {
 	grows bool
 	// copied says where each file is in data.Copies; nil unless OnThisNode has chosen those.
 	copied []copiedFile
+	// sent reads the files from data.Bundle; nil: they are read elsewhere.
+	sent *bundle.Reader
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -63,6 +66,9 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	s.at = location{dir: spec.GetSubmitDir(), bucketURL: s.index.bucketURL}
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
+	}
+	if data.GetBundle() != nil && !s.isFiles() {
+		s.sent, _ = openBundle(ctx, data, blobs) // the table may still be in place; OnThisNode reports the error
 	}
 	if len(s.index.partitions) > len(data.GetColumns()) {
 		return nil, errIndex
@@ -130,6 +136,11 @@ func (s *Set) openTable(ctx context.Context, file int) (table.Source, func() err
 		}
 		src.Data = io.NewSectionReader(blob, t.offset, f.size)
 		return src, closeBlob, nil
+	}
+	if s.sent != nil {
+		content, err := s.sent.Open(ctx, s.at.path(f))
+		src.Data = content
+		return src, func() error { return nil }, err
 	}
 	content, err := s.at.open(ctx, f)
 	if err != nil {
@@ -255,7 +266,7 @@ func (s *Set) HasFilesOf(ctx context.Context, m *sharding.Manifest, shards *shar
 
 // copiesMatch reports whether the copies of a table have the content of a manifest's files.
 func (s *Set) copiesMatch(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
-	blobs := make([][]byte, len(s.data.GetCopies())) // at most MaxSentBytes in all
+	blobs := make([][]byte, len(s.data.GetCopies())) // at most 1 GiB in all
 	for n, digest := range s.data.GetCopies() {
 		var err error
 		if blobs[n], err = readBlob(ctx, s.blobs, digest, "copy"); err != nil {

@@ -31,14 +31,20 @@ func noRecordsError(over, format string, args ...any) error {
 type location struct {
 	dir       string // absolute; relative names are below it
 	bucketURL string // see index
+	// inCopy, if set, returns the path of this machine's copy of a file.
+	inCopy func(path string) string
 }
 
 // path returns the absolute path of a local file.
 func (l location) path(f listedFile) string {
-	if filepath.IsAbs(f.name) {
-		return f.name
+	path := f.name
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(l.dir, path)
 	}
-	return filepath.Join(l.dir, f.name)
+	if l.inCopy != nil {
+		return l.inCopy(path)
+	}
+	return path
 }
 
 // label names a file in messages.

@@ -76,7 +76,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		r.late = &lateNames{steps: late.GetSteps()}
 	}
 	dir, options, read := spec.GetSubmitDir(), buildOptions(spec, records), proto.CloneOf(m)
-	read.Format, options.Send = records.GetFormat(), sendsFiles(m)
+	read.Format = records.GetFormat()
 	if rowsFile != "" {
 		dir, read.Over, read.Format, options.Temporary = filepath.Dir(rowsFile), filepath.Base(rowsFile), volleyv1.MapFormat_MAP_FORMAT_JSONL, true
 	}
@@ -185,9 +185,14 @@ func documentOfSpec(spec *volleyv1.JobSpec) *node {
 	return root
 }
 
-// sendsFiles reports whether the records of a map are files that travel with it.
-func sendsFiles(m *volleyv1.Map) bool {
-	return m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && len(m.GetData().GetCopies()) > 0
+// SendsFiles reports whether the records of a map are files that travel with it.
+func SendsFiles(m *volleyv1.Map) bool {
+	return m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && hasSentRecords(m)
+}
+
+// hasSentRecords reports whether the table or the files of a map travel with it.
+func hasSentRecords(m *volleyv1.Map) bool {
+	return len(m.GetData().GetCopies()) > 0 || m.GetData().GetBundle() != nil
 }
 
 // WhyKeepRecords says why a worker on another machine than the submitter's leaves a deferred map the records that
@@ -195,7 +200,7 @@ func sendsFiles(m *volleyv1.Map) bool {
 // here may be another one, unless it was written since.
 func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 	m := spec.GetSpace().GetMap()
-	if m.GetData() == nil || spec.GetDeferred().GetRecords().GetStored() && len(m.GetData().GetCopies()) == 0 {
+	if m.GetData() == nil || spec.GetDeferred().GetRecords().GetStored() && !hasSentRecords(m) {
 		return ""
 	}
 	paths, err := dataset.FindFiles(ctx, spec.GetSubmitDir(), m, spec.GetDeferred().GetRecords().GetFormat())
@@ -214,7 +219,7 @@ func WhyKeepRecords(ctx context.Context, spec *volleyv1.JobSpec) string {
 	}
 	defer first.Close()
 	since := spec.GetDeferred().GetRecords().GetReadAt() - maxClockSkewMS
-	if len(m.GetData().GetCopies()) > 0 && !sendsFiles(m) && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
+	if hasSentRecords(m) && !SendsFiles(m) && provenance.Observe(ctx, "/", paths, len(paths), func(string, fs.FileInfo) bool { return false }).ChangedAt < since {
 		return m.GetOver() + " has not been written since"
 	}
 	return ""

@@ -50,12 +50,21 @@ type inputItem struct {
 	incidental bool
 	// ofRecord: it is an input only because a record names it.
 	ofRecord bool
+	// staysInPlace: it is linked because a copy would not do, so it is never sent.
+	staysInPlace bool
+	// namedFiles are the files of an externalDirectory that tasks need even if ignore rules match them.
+	namedFiles []string
 }
 
 // declaredPrefix begins the reason of the items that `inputs` names.
 const declaredPrefix = "in inputs: "
 
 func (it *inputItem) isDeclared() bool { return strings.HasPrefix(it.why, declaredPrefix) }
+
+// canBeSent reports whether the item is used in place, and a copy on the node would do as well.
+func (it *inputItem) canBeSent() bool {
+	return it.input.GetExternal() != "" && !it.staysInPlace && (it.kind == plainFile || it.kind == linkedFile || it.kind == externalDirectory)
+}
 
 // label returns the item's name for messages: its absolute path if it is
 // outside the project.

@@ -50,6 +50,9 @@ type inputSet struct {
 	outsideLinks []*inputItem
 	// outputLinks are the items of that kind.
 	outputLinks []*inputItem
+	// sharedFolders are the items that shareLargestFolder has made, and declaredFolders the paths of the folders in `inputs`.
+	sharedFolders   []*inputItem
+	declaredFolders []string
 	// environments are the paths of the items of kind packageEnvironment.
 	environments []string
 	// leftOut are the files and directories that ignore rules have excluded.
@@ -90,11 +93,14 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 		if s.addExternalDirectory(abs, n, path) {
 			return nil
 		}
+		if !s.isTop(abs) {
+			s.declaredFolders = append(s.declaredFolders, abs)
+		}
 		if err := s.addTree(ctx, abs, n, path, nil); err != nil {
 			return err
 		}
 		switch {
-		case len(s.items) > items || s.full || s.hasItemsBelow(abs):
+		case len(s.items) > items || s.full || s.hasItemsBelow(abs) || s.inExternal(abs):
 		case s.isTop(abs) && len(s.leftOut) > left: // --dry-run lists what is left out
 		case s.isTop(abs) || s.inPlace:
 			s.report.errorf(n, path, "", "%s: there are no files in %q", path, n.text)
@@ -222,7 +228,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if rel == "." {
 			return nil
 		}
-		if s.isImage(p) && e.IsDir() {
+		if s.isImage(p) && e.IsDir() || keep == nil && s.sharedFolderOf(p) != nil {
 			return fs.SkipDir
 		}
 		if e.Name() == ".volleyignore" || !e.IsDir() && s.outputs.looksLikeOutput(p) || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
@@ -272,6 +278,10 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	if s.full || s.items[abs] != nil || s.isVolleyState(abs) || s.isImage(abs) || abs != s.declared && s.outputs.isOutput(abs) {
 		return
 	}
+	if folder := s.sharedFolderOf(abs); folder != nil {
+		folder.namedFiles = append(folder.namedFiles, abs)
+		return
+	}
 	if dir := s.environmentOf(filepath.Dir(abs)); dir != "" {
 		if named && s.leavesOut(dir) && !slices.Contains(s.unsent, dir) {
 			s.unsent = append(s.unsent, dir)
@@ -317,6 +327,10 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 		return
 	}
 	if len(s.items) >= s.o.SnapshotFiles {
+		if ok := s.shareLargestFolder(func(*inputItem) int64 { return 1 }, int64(s.o.SnapshotFiles)); ok {
+			s.addFile(abs, n, path, named)
+			return
+		}
 		s.full = true
 		s.report.errorf(n, path, tooLargeHint, "the inputs have more than %d files, most of them in %s", s.o.SnapshotFiles, s.describeLargest(func(*inputItem) int64 { return 1 }, formatCount))
 		return
@@ -421,6 +435,7 @@ func (s *inputSet) inWatchedDirectory(path string) bool {
 
 // finish checks the set as a whole, and returns its items sorted by name.
 func (s *inputSet) finish(ctx context.Context, spec *volleyv1.JobSpec) ([]*inputItem, error) {
+	s.fitSnapshot()
 	s.resolveLinksAndDirs()
 	if err := s.listEnvironments(ctx); err != nil {
 		return nil, err
@@ -438,6 +453,80 @@ func (s *inputSet) finish(ctx context.Context, spec *volleyv1.JobSpec) ([]*input
 	return list, nil
 }
 
+// fitSnapshot has tasks share the largest folders, and on other machines also files, until the rest can be copied.
+func (s *inputSet) fitSnapshot() {
+	s.dropBelowExternal()
+	excess := -s.o.SnapshotBytes
+	for _, it := range s.items {
+		excess += s.copiedBytes(it)
+	}
+	if excess <= 0 {
+		return
+	}
+	if ok := s.shareLargestFolder(s.copiedBytes, s.o.SnapshotBytes); ok {
+		s.fitSnapshot()
+		return
+	}
+	largestFirst := func(a, b *inputItem) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.name, b.name)) }
+	for _, it := range slices.SortedFunc(maps.Values(s.items), largestFirst) {
+		if bytes := s.copiedBytes(it); s.o.Remote && excess > 0 && bytes > 0 {
+			it.kind, excess = linkedFile, excess-bytes
+		}
+	}
+}
+
+// shareLargestFolder replaces the items in one folder by an externalDirectory, and reports whether that has made room
+// below a limit on their weight. On this machine tasks then get the original, so `inputs` must have named the folder.
+func (s *inputSet) shareLargestFolder(weigh func(*inputItem) int64, limit int64) bool {
+	weights, examples := map[string]int64{}, map[string]*inputItem{}
+	for abs, it := range s.items {
+		for dir := filepath.Dir(abs); !s.inPlace && it.kind == plainFile && !s.isTop(dir) && s.contains(dir); dir = filepath.Dir(dir) {
+			weights[dir], examples[dir] = weights[dir]+weigh(it), it
+		}
+	}
+	best := ""
+	for _, dir := range slices.Sorted(maps.Keys(weights)) {
+		isAllowed := s.o.Remote || slices.Contains(s.declaredFolders, dir)
+		if !isAllowed || slices.ContainsFunc(s.environments, func(env string) bool { return dirContains(dir, env) }) {
+			continue
+		}
+		// src/data is better than src, unless the user has named that.
+		hasNearlyAll := dirContains(best, dir) && weights[dir]*10 > weights[best]*9 && !slices.Contains(s.declaredFolders, best)
+		if weights[dir] > weights[best] || hasNearlyAll {
+			best = dir
+		}
+	}
+	if weights[best] <= max(1, limit/100) {
+		return false
+	}
+	if it := examples[best]; s.items[best] == nil {
+		s.items[best] = &inputItem{abs: best, name: s.rel(best), at: it.at, path: it.path, why: it.why, kind: externalDirectory}
+		s.warnOfSharedFolder(it.at, it.path, s.rel(best)+" has too much to copy")
+	}
+	s.sharedFolders = append(s.sharedFolders, s.items[best])
+	s.dropBelowExternal()
+	return true
+}
+
+// sharedFolderOf returns the element of sharedFolders that a path is below, or nil.
+func (s *inputSet) sharedFolderOf(abs string) *inputItem {
+	for _, it := range s.sharedFolders {
+		if strings.HasPrefix(abs, it.abs+"/") && s.items[it.abs] == it {
+			return it
+		}
+	}
+	return nil
+}
+
+// warnOfSharedFolder says what becomes of a folder that is not copied for each task.
+func (s *inputSet) warnOfSharedFolder(n *node, path, why string) {
+	if s.o.SendData {
+		s.report.warn(n.diag(path, why+" for each task: the tasks of a node share the whole folder, and should only read it", ""))
+		return
+	}
+	s.report.warn(n.diag(path, why+": linked in place, so tasks that write there modify the original", "name what the tasks read in `inputs`"))
+}
+
 // resolveLinksAndDirs decides which links stay links and which directories are
 // inputs of their own. It runs after all files have been added.
 func (s *inputSet) resolveLinksAndDirs() {
@@ -450,6 +539,9 @@ func (s *inputSet) resolveLinksAndDirs() {
 	}
 	s.warnOutsideLinks(holds)
 	for _, it := range s.dirLinks {
+		if s.sharedFolderOf(it.abs) != nil {
+			continue
+		}
 		if target, ok := s.linkTarget(it.abs); ok && holds[target] && !holds[it.abs] {
 			it.link, _ = filepath.Rel(filepath.Dir(it.abs), target)
 			s.items[it.abs] = it
@@ -480,15 +572,16 @@ func (s *inputSet) dropBelowExternal() {
 		if it.kind != externalDirectory {
 			continue
 		}
-		for abs := range s.items {
+		for abs, below := range s.items {
 			if abs != it.abs && dirContains(it.abs, abs) {
+				it.namedFiles = append(append(it.namedFiles, abs), below.namedFiles...)
 				delete(s.items, abs)
 			}
 		}
 	}
 	for abs, it := range s.items {
 		if link := s.outputLinkAbove(abs); link != nil && it.kind == plainFile {
-			it.kind = linkedFile
+			it.kind, it.staysInPlace = linkedFile, true
 		} else if link != nil && it.kind != linkedFile {
 			delete(s.items, abs)
 		}
@@ -509,7 +602,7 @@ func (s *inputSet) outputLinkAbove(path string) *inputItem {
 // inputs. holds is the set of directories that contain inputs.
 func (s *inputSet) warnOutsideLinks(holds map[string]bool) {
 	for _, it := range s.outsideLinks {
-		if s.items[it.abs] == nil {
+		if s.items[it.abs] == nil && s.sharedFolderOf(it.abs) == nil {
 			s.warnLink(it, holds, "is a link out of the job file's directory", fmt.Sprintf("if tasks need it, add it to `inputs`: [%s, %s]", clip(it.at.text, 60), it.name))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -72,7 +73,7 @@ type Options struct {
 	Getenv func(name string) (value string, ok bool)
 	// environ lists the variables to ask Getenv for. nil: os.Environ().
 	environ []string
-	// SendData copies the local data of a map, up to dataset.MaxSentBytes, for nodes that do not see it.
+	// SendData says that the nodes are not expected to see this machine's files, so the caller sends Loaded.UnsentData.
 	SendData bool
 	// RecordFiles are files and folders that records of the map name, and that their identities cover already.
 	// Tasks get the relative ones.
@@ -120,6 +121,8 @@ type Loaded struct {
 	Watched []WatchedPath
 	// NoReuse is set by `reuse: false`.
 	NoReuse bool
+	// SendPolicy is what `sendData` says.
+	SendPolicy SendPolicy
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
 	// or .volleyignore name, relative to the job file.
 	LeftOut []string
@@ -129,6 +132,8 @@ type Loaded struct {
 	doc *document
 	// programs is what TrackReads needs; nil: there is nothing to track, or it was called.
 	programs *programInputs
+	// largeInputs are for UnsentData.
+	largeInputs []*LargeData
 }
 
 // InputFile is the location of one of Spec.Inputs on this machine.
@@ -139,6 +144,8 @@ type InputFile struct {
 	Name string
 	// External inputs are used in place and not uploaded.
 	External bool
+	// CanBeSent: it is External, and a part of some LargeData.
+	CanBeSent bool
 	// Why it belongs to the job: "imported by train.py".
 	Why string
 	// Incidental says that the file came with its directory or by a guess, so
@@ -245,6 +252,15 @@ func (l *Loaded) TrackReads(ctx context.Context, o TrackingOptions) error {
 	l.programs = nil
 	tracker.completeSpec(ctx)
 	return ctx.Err()
+}
+
+// UnsentData returns the inputs and records that tasks would use in place, and that can be sent instead.
+func (l *Loaded) UnsentData() []*LargeData {
+	all := slices.DeleteFunc(slices.Clone(l.largeInputs), func(d *LargeData) bool { return d.items[0].input.GetBundle() != 0 })
+	if m := l.Spec.GetSpace().GetMap(); l.Data != nil && m.GetData().GetSharedPath() != "" {
+		all = append(all, &LargeData{Name: m.GetOver(), Path: m.GetData().GetSharedPath(), spec: l.Spec, records: l.Data, wantsAll: l.SendPolicy == SendAlways})
+	}
+	return all
 }
 
 // Close releases Data and LocalImage. Nothing depends on its success: they are temporary, or were only read.

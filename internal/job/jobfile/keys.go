@@ -203,6 +203,12 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "sendData", typ: "true | false", def: "sent to nodes that lack it",
+		doc:     "Whether large files, large folders and the data of a map are sent. With false, each node uses what it has at the same path: see docs/data.md.",
+		example: "sendData: false",
+		read:    func(d *decoder, n *node, path string, _ jobSpec) { d.boolean(n, path) },
+	},
+	{
 		key: "workdir", typ: "directory", def: "a directory of its own for every attempt",
 		doc:     "Directory that all tasks run in, relative to the job file. Files are then used in place, not copied; on several machines it must be on a shared file system.",
 		example: "workdir: .",

@@ -165,13 +165,14 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if hasReadsToTrack(spec, inputs) {
 		out.programs = l.programs
 	}
+	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs)
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)
 		if it.opened {
 			spec.Opened = append(spec.Opened, it.input.Path)
 		}
-		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
+		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", CanBeSent: it.canBeSent(), Why: it.why, Incidental: it.incidental})
 	}
 	if spec.Provenance != nil {
 		spec.Provenance.DayCounts = dayCounts(l.report.late, out, l.o.cache)
@@ -243,7 +244,8 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
 	options := buildOptions(l.Spec, newDeferredRecords(root, m))
-	options.Send, options.Temporary = l.o.SendData, m.GetCopy() && (l.o.Remote || l.o.SendData)
+	options.Send = l.o.SendData && l.Spec.GetDeferred().GetRecords() == nil && sendPolicyOf(root) != SendNever
+	options.Temporary = m.GetCopy() && (l.o.Remote || l.o.SendData)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -262,29 +264,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		return err
 	}
 	warnOfPartitions(l.report, l.data.set, m, root)
-	if sendsFiles(m) {
-		return warnOfUnsentFiles(ctx, l.report, l.data.set, root)
-	}
 	return nil
-}
-
-// warnOfUnsentFiles names a file such as a.txt or a.jpg.json beside the record a.jpg: a library may look for it.
-func warnOfUnsentFiles(ctx context.Context, r *report, set *dataset.Set, root *node) error {
-	others, err := filesBesideRecords(ctx, set)
-	withoutExtension := func(path string) string { return path[:len(path)-len(filepath.Ext(path))] }
-	byStem := map[string]string{}
-	for path := range others {
-		byStem[withoutExtension(path)] = filepath.Base(path)
-	}
-	for i := range set.Records() {
-		record, _ := set.File(i)
-		if name := cmp.Or(byStem[record.Path], byStem[withoutExtension(record.Path)]); name != "" {
-			r.warn(root.get("map").get("over").diag("map.over", fmt.Sprintf("files beside the records, such as %q, are not sent", name),
-				"if tasks read them, copy the folder to the same path on the machines with `rsync -a`"))
-			break
-		}
-	}
-	return err
 }
 
 // deferMap is loadMap for records that a dependency may yet write. Those that are there now stand in for them

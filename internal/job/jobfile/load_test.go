@@ -190,7 +190,7 @@ func TestInputContent(t *testing.T) {
 
 func TestInputLimits(t *testing.T) {
 	t.Parallel()
-	files := map[string]string{"big/x": strings.Repeat("x", 3<<20), "job.yaml": "command: [/bin/true]\ninputs: [many, big]\n"}
+	files := map[string]string{"big/x": strings.Repeat("x", 3<<20), "job.yaml": "command: [/bin/true]\ninputs: [m*/*, big/x]\n"}
 	for i := range 20 {
 		files[fmt.Sprintf("many/f%02d", i)] = "x"
 	}

@@ -488,7 +488,7 @@ func (pi *programInputs) addFoundFile(found project.Found, n *node, path string)
 	// A list may name more than can be copied, and the user did not ask for a
 	// copy: link the files instead.
 	if !pi.inPlace && (found.Linked || found.Inferred && !known && pi.inferredBytes > pi.o.SnapshotBytes/2) {
-		it.kind = linkedFile
+		it.kind, it.staysInPlace = linkedFile, found.Linked
 	}
 }
 
@@ -532,7 +532,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 		pi.report.warn(n.diag(path, what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
 		return nil
 	}
-	pi.report.warn(n.diag(path, what+", too much to copy: linked in place, so tasks that write there modify the original", "name what the tasks read in `inputs`"))
+	pi.inputs.warnOfSharedFolder(n, path, what+", too much to copy")
 	pi.inputs.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, why: pi.inputs.currentReason(), kind: externalDirectory}
 	return nil
 }
@@ -629,5 +629,5 @@ func (pi *programInputs) linkPrivate(abs string, n *node, path string) {
 	if err != nil {
 		return // tasks cannot read it either
 	}
-	pi.inputs.items[abs] = &inputItem{abs: abs, name: name, at: n, path: path, size: size, why: pi.inputs.currentReason(), kind: linkedFile, identity: sum, opened: true}
+	pi.inputs.items[abs] = &inputItem{abs: abs, name: name, at: n, path: path, size: size, why: pi.inputs.currentReason(), kind: linkedFile, identity: sum, opened: true, staysInPlace: true}
 }

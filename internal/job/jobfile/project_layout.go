@@ -141,6 +141,7 @@ func (lf layoutFinder) addOutputLinks(log *project.AccessLog, all []project.Foun
 		switch {
 		case !found.LinksOut, lf.spec.GetCheckpoint() != nil && name == filepath.Clean(cmp.Or(lf.spec.GetCheckpoint().GetDir(), "checkpoint")):
 		case it != nil:
+			it.staysInPlace = it.staysInPlace || found.Written
 			it.isOutput = func(file string) bool { return log.Writes(file, found.Path) }
 		case !found.Written && lf.inputs.hasItemsBelow(found.Path): // tasks read there
 		case lf.container != nil:

@@ -70,6 +70,7 @@ func renewInput(in *volleyv1.Input) {
 		digest = digestOfContent(in.GetExternal())
 	}
 	if !bytes.Equal(digest, in.GetDigest()) {
+		in.Bundle = 0
 		in.Digest, in.Identity, in.Size, in.ModifiedMs = digest, nil, info.Size(), info.ModTime().UnixMilli()
 	}
 }

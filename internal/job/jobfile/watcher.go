@@ -162,15 +162,12 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 			if !others[file] {
 				continue
 			}
+			w.data.built.Sidecars = append(w.data.built.Sidecars, file)
 			if info, err := os.Stat(file); err == nil && info.Size() > 0 {
 				w.sidecars[file] = true
 				marks[i] = fmt.Appendf(marks[i], "%q %d %d\n", filepath.Base(file), info.Size(), info.ModTime().UnixNano())
 			}
 		}
-	}
-	if len(marks) > 0 {
-		// A copy is alone in its folder, and a program may silently do without the file beside it.
-		w.data.built.ReadInPlace()
 	}
 	return w.data.built.AddToIdentities(ctx, marks)
 }

@@ -280,11 +280,12 @@ func TestSidecars(t *testing.T) {
 		}
 		writeFile(t, filepath.Join(top, "p/sent.yaml"), "run: python3 t.py {path}\nmap: {over: in/*.jpg}")
 		sent, err := Load(t.Context(), filepath.Join(top, "p/sent.yaml"), Options{SendData: true})
-		if err != nil || sendsFiles(sent.Spec.GetSpace().GetMap()) == counts {
-			t.Fatalf("%s: %v; want the files to stay in place: %v", program, err, counts)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if !strings.Contains(fmt.Sprint(sent.Warnings), "are not sent") {
-			t.Errorf("%s: no warning of the labels: %v", program, sent.Warnings)
+		records := sent.UnsentData()[0]
+		if x, err := records.Cut(t.Context(), nil); err != nil || x.IsWholeFolder() != counts || strings.Contains(records.Warning, "are not sent") == counts {
+			t.Errorf("%s: %v, warning %q; want the labels to be sent: %v", program, err, records.Warning, counts)
 		}
 		sent.Close()
 		before := identities()

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/data/bundle"
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/text/render"
+)
+
+// chunksAtOnce is how many chunks are uploaded at a time. Each waits for a round trip and a disk.
+const chunksAtOnce = 8
+
+// networkFileSystems are as usage.FileSystem names them. The numbers are those of GPFS, BeeGFS, WekaFS and SMB2.
+var networkFileSystems = []string{"nfs", "cifs", "lustre", "ceph", "fuse", "0x47504653", "0x19830326", "0x18031977", "0xfe534d42"}
+
+// dataSender gets the large data of a job or a step to the nodes that lack it.
+type dataSender struct {
+	*Submitter
+	job     *jobfile.Loaded
+	options Options
+}
+
+// sendLargeData may be repeated after an error, and continues then.
+func (s dataSender) sendLargeData(ctx context.Context) (warnings []string, _ error) {
+	for _, data := range s.job.UnsentData() {
+		send, obstacle, err := s.decideToSend(ctx, data)
+		if send && !s.options.DryRun {
+			obstacle, err = s.sendBundle(ctx, data)
+		}
+		switch {
+		case err != nil:
+			return warnings, err
+		case obstacle != "":
+			warnings = append(warnings, render.Clean(fmt.Sprintf("%s is not sent, so nodes need %s at the same path: %s", data.Name, data.Path, obstacle)))
+		case data.Warning != "" && s.job.SendPolicy != jobfile.SendAlways:
+			warnings = append(warnings, warningPrefix+render.Clean(data.Warning))
+		}
+	}
+	return warnings, nil
+}
+
+// isStored reports whether the job runs again and again, long after this command.
+func (s dataSender) isStored() bool { return s.options.Stored || s.options.Register }
+
+// decideToSend returns an obstacle if the data stays here although nodes may lack it.
+func (s dataSender) decideToSend(ctx context.Context, data *jobfile.LargeData) (send bool, obstacle string, _ error) {
+	spec, policy := s.job.Spec, s.job.SendPolicy
+	isLocal := s.Embedded != nil && spec.GetPlacement().GetPool() == ""
+	hasQueue := cmp.Or(spec.GetQueue(), builtin.Queue) != builtin.Queue // which may have pools
+	hasOneNode := isLocal && !hasQueue && s.Embedded.OnlyNode()
+	sharesFiles := s.options.Pool != "" && !s.options.SendData
+	if hasOneNode || policy == jobfile.SendNever || policy == jobfile.SendIfNeeded && sharesFiles {
+		return false, "", nil
+	}
+	if info, err := s.Client.ServerInfo(ctx); err != nil || !info.GetKnowsFormat9() {
+		if isLocal {
+			return false, "", err
+		}
+		return false, "a coordinator or all workers run an older volley", err
+	}
+	// Only in a cluster may a copy cost so much that nodes are asked first.
+	isOwnCoordinator := s.Embedded != nil || strings.HasPrefix(s.options.Pool, embedded.RunPoolPrefix)
+	if policy == jobfile.SendAlways && (!isLocal || hasQueue) || s.options.SendData && (isOwnCoordinator || data.IsSmallMap()) {
+		return true, "", nil
+	}
+	shared, err := s.Client.FindSharedPaths(ctx, spec, []string{data.Path})
+	switch {
+	case err != nil, shared.GetNodes() > 0 && len(shared.GetMissing()) == 0:
+		return false, "", err
+	case shared.GetNodes() == 0 && isLocal:
+		return false, "", nil
+	case shared.GetNodes() == 0 && slices.Contains(networkFileSystems, usage.FileSystem(data.Path)):
+		return false, "it is on a network file system; if they lack that, write `sendData: true`", nil
+	case s.isStored() && policy != jobfile.SendAlways:
+		return false, "each run reads what is there then; `sendData: true` stores what is there now", nil
+	case s.Embedded == nil && !shared.GetHasStore():
+		return false, "the coordinator has no --store; `sendData: true` uses its disk", nil
+	}
+	return true, "", nil
+}
+
+// sendBundle returns an obstacle for data that cannot be read here: nodes may be able to.
+func (s dataSender) sendBundle(ctx context.Context, data *jobfile.LargeData) (obstacle string, err error) {
+	update, end := s.beginTransfer("reading " + data.Name)
+	x, err := data.Cut(ctx, update)
+	end()
+	switch {
+	case err != nil:
+		return err.Error(), context.Cause(ctx)
+	case s.Embedded != nil && !data.IsSnapshot && !s.isStored():
+		err = bundle.Lend(s.Embedded.LentDir(), x)
+	default:
+		err = s.uploadBundle(ctx, data.Name, x)
+	}
+	if err == nil {
+		data.Attach(x.Bundle())
+	}
+	return "", err
+}
+
+func (s dataSender) uploadBundle(ctx context.Context, name string, x *bundle.Index) error {
+	missing, err := s.Client.FindMissingBundleBlobs(ctx, bundle.BlobsOf(x.Bundle()))
+	if err != nil {
+		return err
+	}
+	total := int64(0)
+	for _, digest := range missing {
+		total += x.BlobBytes(digest)
+	}
+	update, end := s.beginTransfer("sending " + name)
+	defer end()
+	var done atomic.Int64
+	uploads, running := errgroup.WithContext(ctx)
+	uploads.SetLimit(chunksAtOnce)
+	for _, digest := range missing {
+		if running.Err() != nil {
+			break
+		}
+		uploads.Go(func() error {
+			content, err := x.ReadBlob(x.Root, digest)
+			if err != nil {
+				return fmt.Errorf("send %s: %w", name, err)
+			}
+			if err := s.Client.PutBundleBlob(running, name, digest, content); err != nil {
+				return err
+			}
+			update(done.Add(int64(len(content))), total)
+			return nil
+		})
+	}
+	return cmp.Or(uploads.Wait(), context.Cause(ctx))
+}
+
+func (s dataSender) beginTransfer(what string) (update func(done, total int64), end func()) {
+	if s.OnTransfer == nil {
+		return func(int64, int64) {}, func() {}
+	}
+	return s.OnTransfer(what)
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/volley-batch/volley/internal/data/bundle"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// SendPolicy says whether a job's LargeData is sent.
+type SendPolicy int
+
+// The policies for a job without `sendData`, with true and with false.
+const (
+	SendIfNeeded SendPolicy = iota
+	SendAlways
+	SendNever
+)
+
+func sendPolicyOf(root *node) SendPolicy {
+	switch n := root.get("sendData"); {
+	case n == nil:
+		return SendIfNeeded
+	case n.b:
+		return SendAlways
+	}
+	return SendNever
+}
+
+// LargeData is what becomes one bundle: a folder, the single files of a job on one file system, or the records of a map.
+type LargeData struct {
+	// Name is for messages. A node that can read Path most likely has all of the data.
+	Name, Path string
+	// After Cut: IsSnapshot says that the job needs the content even after the files have changed. Warning may be empty.
+	IsSnapshot bool
+	Warning    string
+
+	spec *volleyv1.JobSpec
+	// Either records is set, or project and items.
+	records *dataset.Built
+	project *projectDir
+	items   []*inputItem
+	// wantsAll: the files beside the records are sent even if no program is seen to read them.
+	wantsAll bool
+}
+
+// findLargeInputs groups the inputs that are used in place only because of their size, or of a link.
+func findLargeInputs(programs *programInputs, items []*inputItem) (all []*LargeData) {
+	groups := map[any]*LargeData{}
+	for _, it := range items {
+		if programs.inPlace || !it.canBeSent() {
+			continue
+		}
+		var key any = it
+		var stat syscall.Stat_t
+		if err := syscall.Stat(it.abs, &stat); err == nil && it.kind != externalDirectory {
+			key = stat.Dev
+		}
+		if groups[key] == nil {
+			groups[key] = &LargeData{Name: it.name, Path: it.input.GetExternal(), spec: programs.spec, project: programs.projectDir}
+			all = append(all, groups[key])
+		} else {
+			groups[key].Name = groups[key].items[0].name + " and other files"
+		}
+		groups[key].items = append(groups[key].items, it)
+	}
+	return all
+}
+
+// IsSmallMap reports whether these are records that any coordinator may keep on its disk.
+func (d *LargeData) IsSmallMap() bool {
+	return d.records != nil && (d.records.Bytes <= 1<<30 || d.spec.GetSpace().GetMap().GetCopy())
+}
+
+// Cut makes the bundle. It reads the files that have changed since the last time; see bundle.Options for onProgress.
+func (d *LargeData) Cut(ctx context.Context, onProgress func(done, total int64)) (*bundle.Index, error) {
+	o := bundle.Options{OnProgress: onProgress}
+	if dir := defaultCacheDir(); dir != "" {
+		o.CacheDir = filepath.Join(filepath.Dir(dir), "chunks")
+	}
+	switch {
+	case d.records != nil:
+		return d.cutRecords(ctx, o)
+	case d.items[0].kind == externalDirectory:
+		return d.cutFolder(ctx, d.items[0], o)
+	}
+	var paths []string
+	for _, it := range d.items {
+		paths = append(paths, it.abs)
+	}
+	x, err := bundle.Cut(ctx, bundle.CommonFolder(paths), paths, o)
+	for _, it := range d.items {
+		if err == nil && !x.HasVersion(it.abs, it.input.GetSize(), it.input.GetModifiedMs()) {
+			err = fmt.Errorf("%s changed while it was read", it.name)
+		}
+	}
+	return x, err
+}
+
+func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Options) (*bundle.Index, error) {
+	root, err := externalPlace(it.abs)
+	if err != nil {
+		return nil, err
+	}
+	paths, err := bundle.ListFolder(ctx, root, func(name string, isDir bool) bool {
+		base, abs := filepath.Base(name), filepath.Join(it.abs, name)
+		return slices.Contains(skippedDirs, base) || base == ".env" || d.project.isImage(abs) || d.project.isIgnored(abs, isDir, false)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, abs := range it.namedFiles {
+		paths = append(paths, root+abs[len(it.abs):])
+	}
+	if _, err := os.Readlink(it.abs); err == nil {
+		d.Warning = fmt.Sprintf("nodes that lack the files of %s get a copy for %s, and what tasks write there is not kept: with `sendData: false`, each node uses its own %[1]s", root, it.name)
+	}
+	o.WholeFolder = true
+	return bundle.Cut(ctx, root, paths, o)
+}
+
+func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.Index, error) {
+	set, err := dataset.Open(ctx, d.spec, d.records)
+	if err != nil {
+		return nil, err
+	}
+	d.IsSnapshot = set.IsSnapshot() || d.spec.GetSpace().GetMap().GetCopy()
+	sidecars := d.records.Sidecars
+	namesakes, err := findNamesakes(ctx, set)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(sidecars) > 0 || d.wantsAll:
+		sidecars = append(namesakes, sidecars...)
+	case len(namesakes) > 0:
+		d.Warning = fmt.Sprintf("files beside the records, such as %q, are not sent: if tasks read them, write `sendData: true`", filepath.Base(slices.Min(namesakes)))
+	}
+	return set.CutBundle(ctx, sidecars, o)
+}
+
+// findNamesakes returns the files such as a.txt or a.jpg.json beside the record a.jpg: a library may look for them.
+func findNamesakes(ctx context.Context, set *dataset.Set) (paths []string, _ error) {
+	others, err := filesBesideRecords(ctx, set)
+	if len(others) == 0 {
+		return nil, err
+	}
+	withoutExtension := func(path string) string { return path[:len(path)-len(filepath.Ext(path))] }
+	stems := map[string]bool{}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		stems[record.Path], stems[withoutExtension(record.Path)] = true, true
+	}
+	for path := range others {
+		if stems[withoutExtension(path)] {
+			paths = append(paths, path)
+		}
+	}
+	return paths, nil
+}
+
+// Attach makes a bundle part of the job, once the coordinator has its blobs.
+func (d *LargeData) Attach(b *volleyv1.Bundle) {
+	if data := d.spec.GetSpace().GetMap().GetData(); d.records != nil {
+		data.Bundle, data.SharedPath = b, ""
+		return
+	}
+	d.spec.Bundles = append(d.spec.Bundles, b)
+	for _, it := range d.items {
+		it.input.Bundle = uint32(len(d.spec.Bundles))
+	}
+}
