@@ -893,6 +893,28 @@ func (c *Client) DescribeReuse(ctx context.Context, ids ...string) ([]*volleyv1.
 	})
 }
 
+// DescribePlaces is Describe without specs, and with JobDetail.Place. An older coordinator leaves that empty.
+func (c *Client) DescribePlaces(ctx context.Context, ids ...string) ([]*volleyv1.JobDetail, error) {
+	return c.describeInParts(ctx, ids, func(ids []string) *volleyv1.DescribeJobsRequest {
+		return &volleyv1.DescribeJobsRequest{JobIds: ids, WithPlaces: true}
+	})
+}
+
+// ReadLeftFiles writes an archive of the files in a task's directory to w. It is for a task whose place is connected.
+func (c *Client) ReadLeftFiles(ctx context.Context, task Ref, q *volleyv1.LeftFilesQuery, w io.Writer) error {
+	for m, err := range serverStream(ctx, c, "read files", func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ReadLogsResponse], error) {
+		return c.jobs.ReadLogs(ctx, &volleyv1.ReadLogsRequest{JobId: task.String(), LeftFiles: q})
+	}) {
+		if err == nil {
+			_, err = w.Write(m.GetData())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c *Client) describeInParts(ctx context.Context, ids []string, request func(ids []string) *volleyv1.DescribeJobsRequest) ([]*volleyv1.JobDetail, error) {
 	r, err := call(ctx, c, "describe job", c.jobs.DescribeJobs, request(ids))
 	if half := len(ids) / 2; half > 0 && status.Code(err) == codes.ResourceExhausted {

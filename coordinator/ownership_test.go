@@ -329,6 +329,19 @@ func TestOwnership(t *testing.T) {
 		if err != nil || len(brief.GetJobs()) != 5 || hasCanary(brief.String()) != c.mayRead {
 			t.Errorf("brief descriptions for %s: %v, %v", c, brief, err)
 		}
+		places, err := c.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{sweep + ":0", single}, WithPlaces: true})
+		if err != nil || (places.GetJobs()[0].GetPlace() != nil) != c.mayChange {
+			t.Errorf("places for %s: %v, %v", c, places, err)
+		}
+		if !c.mayChange {
+			files, err := c.jobs().ReadLogs(limit(t), &volleyv1.ReadLogsRequest{JobId: sweep + ":0", LeftFiles: &volleyv1.LeftFilesQuery{}})
+			if err == nil {
+				_, err = files.Recv()
+			}
+			if status.Code(err) != codes.PermissionDenied {
+				t.Errorf("left files for %s: %v", c, err)
+			}
+		}
 		list, err := c.jobs().ListJobs(limit(t), &volleyv1.ListJobsRequest{Definition: canary})
 		if err != nil || (len(list.GetJobs()) > 0) != c.mayRead {
 			t.Errorf("the jobs of a definition for %s: %v, %v", c, list, err)

@@ -11,6 +11,7 @@ import (
 	"iter"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -225,6 +226,9 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	for _, at := range c.GetAttempts() {
 		if c.Workdir = at.GetWorkdir(); c.Workdir != "" {
 			continue // the job's shared workdir
+		}
+		if at.NoWorkdir != "" && !strings.HasSuffix(at.NoWorkdir, " is not connected") {
+			continue // the coordinator knows better: it ran on a machine of a pool
 		}
 		at.NoWorkdir = ""
 		if at.Workdir = executor.FindWorkdir(in.dir.path("worker"), job, index, at.GetAttempt()); at.Workdir == "" {

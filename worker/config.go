@@ -50,6 +50,8 @@ type Config struct {
 	// Launch is the id of the launch by which a pool has started this worker. Such a worker leaves when its
 	// node is drained and has no tasks. Default: it was started by hand.
 	Launch string
+	// Login says how users reach the files of that launch's tasks; nil: they cannot.
+	Login *volleyv1.NodeLogin
 	// IdleExit ends Run after that time with a coordinator and without tasks, LostExit after that time
 	// without a coordinator. Default: never.
 	IdleExit, LostExit time.Duration

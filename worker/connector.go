@@ -250,6 +250,7 @@ func (c *connector) hello() *volleyv1.Hello {
 		Pool:     c.cfg.Pool,
 		Zone:     c.cfg.Zone,
 		LaunchId: c.cfg.Launch,
+		Login:    c.cfg.Login,
 
 		GossipAddr: c.gossip.addr(),
 		PeerAddr:   c.peers.Addr(),

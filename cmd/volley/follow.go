@@ -182,7 +182,14 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
 		isLocal := s.embedded != nil && spec.GetPlacement().GetPool() == ""
-		r.Files, r.LosesFiles = taskFiles(ctx, s, job, isLocal), !isLocal && losesFiles(ctx, s, job)
+		r.Files = taskFiles(ctx, s, job, isLocal)
+		if !isLocal {
+			task := findTaskWithFilesInPool(ctx, s, job)
+			r.LosesFiles = task != nil && task.GetPlace().GetLogin() == nil
+			if task.GetPlace().GetLogin() != nil {
+				r.Files = fmt.Sprintf("the tasks' directories, for up to 14 days: `volley get %s --left` fetches them", job.GetId())
+			}
+		}
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
 		r.Remarks = withUnsavedWarning(ctx, s, spec, job, append(readsRemarks(spec, e), e.Remarks...))
@@ -266,19 +273,19 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job, isLocal bool)
 
 func isInLaunchDir(path string) bool { return strings.Contains(path, "/"+launchDirPrefix) }
 
-// losesFiles reports whether tasks have left files on machines of a pool. It asks about a sample that begins with
+// findTaskWithFilesInPool returns a task that has left files on a machine of a pool, or nil. It asks about a sample that begins with
 // the last task: the first ones are often reused, or their machines have ended.
-func losesFiles(ctx context.Context, s *session, job *volleyv1.Job) bool {
+func findTaskWithFilesInPool(ctx context.Context, s *session, job *volleyv1.Job) *volleyv1.JobDetail {
 	const sample, timeout = 16, 3 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	size := job.GetSize()
 	for n := uint64(0); n < size; n += (size + sample - 1) / sample {
-		if d, err := s.Job(ctx, client.ChildRef(job, size-1-n)); err == nil && isInLaunchDir(d.GetChild().GetWorkdir()) {
-			return true
+		if d, err := s.DescribePlaces(ctx, client.ChildRef(job, size-1-n).String()); err == nil && len(d) == 1 && isInLaunchDir(d[0].GetChild().GetWorkdir()) {
+			return d[0]
 		}
 	}
-	return false
+	return nil
 }
 
 // localFiles is taskFiles for an embedded instance: `.volley/worker/work/3`, or `…/{1,3}` if

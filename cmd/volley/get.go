@@ -24,9 +24,9 @@ import (
 )
 
 type getOptions struct {
-	best          uint64
-	to, where     string
-	list, restore bool
+	best                uint64
+	to, where           string
+	list, restore, left bool
 }
 
 func (o getOptions) restoresTable(spec *volleyv1.JobSpec) bool {
@@ -45,7 +45,10 @@ outputs belong to records, INDEX is the number of a record.
 The files of one result (JOB:INDEX, --best 1, a job with one task) go into the
 current folder. Otherwise each result gets a folder NAME-ID/INDEX, or DIR/INDEX.
 A file with other content is replaced only with --to or --restore.
---list shows the parameters of each index.`,
+--list shows the parameters of each index.
+
+If no output matches, as after a failure, it fetches the files that the tasks have
+left in their directories. Those come from their nodes, if need be with your ssh.`,
 		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
@@ -66,7 +69,9 @@ A file with other content is replaced only with --to or --restore.
 	f.StringVar(&o.where, "where", "", "only the results for which this `expression` is true, as in volley results")
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
 	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to, and the table that its tasks wrote")
+	f.BoolVar(&o.left, "left", false, "fetch the files that tasks have left in their directories, instead of outputs")
 	c.MarkFlagsMutuallyExclusive("to", "restore")
+	c.MarkFlagsMutuallyExclusive("left", "restore")
 	return c
 }
 
@@ -76,8 +81,18 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		return err
 	}
 	selection, err := selectOutputs(ctx, a, s, args, o)
+	// A program that reads JSON must not take other files for outputs. With outputs of records, an index names no task.
+	orLeftFiles := func(err error) error {
+		if client.Kind(err) != client.NotFound || selection.Job == nil || o.restore || format == render.FormatJSON || sharding.HasRecordOutputs(selection.Job.GetSpec()) {
+			return err
+		}
+		return getLeftFiles(ctx, a, s, selection, o, err)
+	}
 	if err != nil {
-		return err
+		return orLeftFiles(err)
+	}
+	if o.left {
+		return getLeftFiles(ctx, a, s, selection, o, nil)
 	}
 	if spec := selection.Job.GetSpec(); o.restoresTable(spec) {
 		if err := restoreTable(ctx, a, s, selection.Job); err != nil || spec.GetOutputs().GetTo() == "" {
@@ -91,13 +106,16 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	}
 	results, err := selection.List(ctx, s.Client)
 	if err != nil {
-		return err
+		return orLeftFiles(err)
 	}
 	if !client.Terminal(job.GetState()) {
 		fmt.Fprintf(a.err, "job %s has not ended: these are the outputs so far\n", job.GetId())
 	}
 	if len(results) == 0 {
-		return &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has no such outputs: `volley results %s` shows what has failed, or has kept no file", args[0], job.GetId())}
+		return orLeftFiles(&client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has no such outputs: `volley results %s` shows what has failed, or has kept no file", args[0], job.GetId())})
+	}
+	if job.GetCounts().GetFailed() > 0 && !selection.IsOneResult() && o.best == 0 && format == render.FormatTable {
+		fmt.Fprintf(a.err, "failed tasks have no outputs: `volley get %s --left` fetches their files\n", job.GetId())
 	}
 	var rows []*volleyv1.Child
 	for _, result := range results {
@@ -156,7 +174,7 @@ func selectOutputs(ctx context.Context, a *app, s *session, args []string, o get
 		if job.GetReadOnly() {
 			err = refusedf("--restore would write where another user has chosen: use `volley results %s --file FILE`", ref.ID)
 		}
-	case outputs == nil:
+	case outputs == nil && !o.left:
 		err = &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s keeps no files: name them under `outputs` in its job file", ref.ID)}
 	case ref.Child && o.best > 0:
 		err = usagef("--best chooses among all results: name the job without an index")

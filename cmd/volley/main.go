@@ -8,6 +8,7 @@ import (
 	"runtime"
 
 	"github.com/volley-batch/volley/cmd/internal/companion"
+	"github.com/volley-batch/volley/internal/job/visit"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	tasks "github.com/volley-batch/volley/worker/runner"
 )
@@ -26,6 +27,9 @@ func main() {
 func mainExit() int {
 	if len(os.Args) > 1 && os.Args[1] == supervisorName {
 		return supervisorMain(os.Args[2:])
+	}
+	if len(os.Args) == 3 && os.Args[1] == visit.Command {
+		return visitMain(os.Args[2])
 	}
 	if len(os.Args) > 1 && os.Args[1] == rshName {
 		return rshMain(os.Args[2:], os.Stdin, os.Stdout, os.Stderr, os.Getenv)

@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,6 +91,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 				if l := st.Running(runner, index); l != nil {
 					running[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
 				}
+			}
+			if req.GetWithPlaces() && who.AccessTo(st, j) >= request.ChangeJob {
+				d.Place = jd.placeOfLast(locateAttempts(st, j, d.Child))
 			}
 			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" && !d.Job.GetHidden() {
 				places = locateAttempts(st, j, d.Child)
@@ -223,6 +227,7 @@ func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptL
 		if at.worker, at.attempt, ok = j.AttemptNode(c.GetIndex(), a.GetAttempt()); ok {
 			w := st.Worker(at.worker)
 			at.job, at.index, at.node, at.name = j.ID, c.GetIndex(), w.NodeID(), w.Name()
+			at.login, at.isLaunched = w.Hello.GetLogin(), w.IsLaunched()
 		}
 		if c.GetReusedFrom() != "" && ran {
 			at.job, at.index = source.Job, source.Index // the files of a reused result are with the task that produced it
@@ -232,6 +237,16 @@ func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptL
 		}
 	}
 	return places
+}
+
+// placeOfLast returns where the last of a task's attempts is, or nil.
+func (jd *jobDescriber) placeOfLast(attempts []attemptLocation) *volleyv1.TaskPlace {
+	if len(attempts) == 0 || attempts[len(attempts)-1].attempt == 0 {
+		return nil
+	}
+	at := attempts[len(attempts)-1]
+	connected, _ := jd.workers.LastHeard(at.worker)
+	return &volleyv1.TaskPlace{Job: at.job, Index: at.index, Attempt: at.attempt, NodeId: at.node, Node: at.name, Connected: connected, Login: at.login}
 }
 
 // findWorkdirs asks the nodes for the working directories of a task's attempts.
@@ -261,6 +276,10 @@ func (jd *jobDescriber) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at
 	switch {
 	case err == nil && a.Workdir == "":
 		a.NoWorkdir = "it left no files"
+	case err != nil && at.login != nil:
+		a.NoWorkdir = "any that it left are on " + cmp.Or(at.login.GetSshHost(), "the login node") + ": `volley get --left` fetches them"
+	case status.Code(err) == codes.FailedPrecondition && at.isLaunched:
+		a.NoWorkdir = "node " + at.name + " is not connected, and its files end with it"
 	case status.Code(err) == codes.FailedPrecondition:
 		a.NoWorkdir = "node " + at.name + " is not connected"
 	case err != nil:

@@ -4,7 +4,9 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -35,6 +37,9 @@ type logService struct {
 func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
 	if err := checkLogs(req); err != nil {
 		return err
+	}
+	if req.GetLeftFiles() != nil {
+		return s.sendLeftFiles(req, stream)
 	}
 	var ranks *rankLogs
 	end := func() {}
@@ -127,6 +132,29 @@ func (s *logService) sendExcerpt(req *volleyv1.ReadLogsRequest, stream grpc.Serv
 		return status.Errorf(codes.Internal, "read the answer of node %s: %v", at.name, err)
 	}
 	return stream.Send(&volleyv1.ReadLogsResponse{Stream: req.GetQuery().GetStream(), Attempt: at.attempt, Excerpt: x})
+}
+
+// sendLeftFiles answers a request with left_files. To share a job's results is not to share all that its tasks write.
+func (s *logService) sendLeftFiles(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
+	var at attemptLocation
+	var refused error
+	err := request.ViewJobFor(stream.Context(), s.engine, request.ChangeJob, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+		at, _, refused = locateAttempt(st, j, task, &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt()}, 0)
+	})
+	if err := cmp.Or(err, refused); err != nil {
+		return err
+	}
+	ask := &volleyv1.LogRequest{Job: at.job, Index: at.index, Attempt: at.attempt, LeftFiles: req.GetLeftFiles()}
+	_, err = s.fetcher.readLogWithin(stream.Context(), at.worker, ask, storeLogTimeout, func(b []byte) error {
+		return stream.Send(&volleyv1.ReadLogsResponse{Data: b, Attempt: at.attempt})
+	})
+	switch {
+	case errors.Is(err, errLogTimeout):
+		return status.Errorf(codes.FailedPrecondition, "node %s does not answer", at.name)
+	case status.Convert(err).Message() == refusalOfOlderWorker:
+		return status.Errorf(codes.NotFound, "the worker on node %s is too old to send files: `volley show` names their directory", at.name)
+	}
+	return request.ToStatus(err)
 }
 
 // ReadJobLogs implements JobService.
@@ -291,6 +319,9 @@ type attemptLocation struct {
 	attempt uint32
 	// node and name are the id and name of the worker's node.
 	node, name string
+	// login and isLaunched are those of the worker. Only locateAttempts sets them.
+	login      *volleyv1.NodeLogin
+	isLaunched bool
 	// cluster and storeDir are the arguments of StoredLogs.ReadLog.
 	cluster, storeDir string
 	// departed is set if the node is not worth waiting for: it was removed, or is away and had a store.

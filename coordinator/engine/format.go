@@ -71,6 +71,10 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if u := e.GetLeaseUses(); len(u.GetCpuLoans()) > 0 && mayWrite(j, state.FormatWaits) != nil {
 		u.CpuLoans = nil // waiting tasks keep their CPUs
 	}
+	if h := e.GetWorkerHello(); h.GetHello().GetLogin() != nil && mayWrite(j, state.FormatLogins) != nil {
+		h.Hello = proto.CloneOf(h.Hello) // its session reads it
+		h.Hello.Login = nil
+	}
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}

@@ -214,7 +214,7 @@ func (nl *nodeLifecycle) workerDrain(op *journalv1.WorkerDrain) (Result, error) 
 	return Result{Worker: w.Num}, nil
 }
 
-// nodeForget forgets nodes that are gone, except for number and name: records of tasks name
+// nodeForget forgets nodes that are gone, except for number, name and login: records of tasks name
 // the worker that ran them by number.
 func (nl *nodeLifecycle) nodeForget(op *journalv1.NodeForget) (Result, error) {
 	for _, node := range op.GetNodeIds() {
@@ -233,7 +233,7 @@ func (nl *nodeLifecycle) nodeForget(op *journalv1.NodeForget) (Result, error) {
 		}
 		nl.workers.setStatus(w, NodeGone)
 		w.drain, w.leaving, w.goneAt, w.reclaimed, w.Capacity, w.deviceTable = nil, false, 0, false, Shape{}, deviceTable{}
-		w.Hello = &volleyv1.Hello{NodeId: w.NodeID(), Name: w.Name(), Number: w.Hello.GetNumber()}
+		w.Hello = &volleyv1.Hello{NodeId: w.NodeID(), Name: w.Name(), Number: w.Hello.GetNumber(), Login: w.Hello.GetLogin()}
 		nl.workers.removeListed(w)
 	}
 	return Result{}, nil

@@ -199,6 +199,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatReads {
 		DropReads(e.GetWorkerReport())
 	}
+	if h := e.GetWorkerHello().GetHello(); h != nil && stamp < FormatLogins {
+		h.Login = nil
+	}
 	if stamp < FormatStageTimes {
 		DropStageTimes(e.GetWorkerReport())
 	}

@@ -130,6 +130,7 @@ var layers = []layer{
 		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
 		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
 	},
+	{folder: "cmd/internal/taskshell", allow: []string{"proto", "sharding", "internal", "client"}, reason: "it starts programs with the user's login, and knows no worker"},
 	{
 		folder: "cmd/internal/tasklog", allow: []string{"proto", "internal", "client"},
 		reason: "it reads output through the client, as any other program would",
@@ -293,6 +294,7 @@ var layers = []layer{
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/fetch", allow: []string{"sharding", "internal/data/dataset/remote", "worker/stage"}, tests: []string{"internal"}, reason: "it downloads the objects of records; which task has them, it is told"},
 	{folder: "worker/workdir", allow: []string{"worker/stage"}, reason: "directories with the files of a job; it knows no process"},
+	{folder: "worker/internal/taskdir", allow: []string{"proto", "sharding", "internal", "internal/data/destination", "worker/stage", "worker/workdir"}, reason: "it works from what is on the disk, without a worker"},
 	{folder: "worker/retention", allow: []string{"internal", "worker/workdir", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
 	{folder: "worker/script", allow: []string{"proto", "sharding", "worker/stage"}, reason: "a job's text becomes a command line and a file"},
 	{
@@ -341,7 +343,7 @@ var layers = []layer{
 		folder: "worker/executor",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
-			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskreads",
+			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskreads", "worker/internal/taskdir",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/imagestore", "worker/taskfile", "worker/uvproject",
@@ -442,7 +444,7 @@ var layers = []layer{
 	{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "cmd/internal/query",
-			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
+			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/runlock",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",

@@ -77,6 +77,11 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	b.addLimitTokens(t)
 	if rank != nil {
 		rank.AddVariables(func(name, value string) { b.env.Add(name + "=" + value) })
+		for name, value := range multinode.NetworkDefaults(rank) {
+			if _, isSet := b.env.Lookup(name); !isSet {
+				b.env.Add(name + "=" + value)
+			}
+		}
 	}
 	if c.recordsPath != "" {
 		b.env.Add("VOLLEY_RECORDS=" + c.recordsPath)

@@ -52,6 +52,8 @@ type Job struct {
 	shardIsOneResult  atomic.Bool
 	blockedPages      limit.BlockedPages
 	postponedAttempts postponedAttempts
+	// failures counts its failed processes, see maxFailureNotes.
+	failures atomic.Int64
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.
 	warnedOfGPUs atomic.Bool
 	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the

@@ -571,7 +571,7 @@ func (p *Processes) FlushOutput() {
 
 // LogSource returns where the output of this worker's tasks is read from.
 func (p *Processes) LogSource() *logs.Source {
-	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver, MeasureSpace: p.space.measureSpace, Reread: newRereader(p).answer}
+	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver, MeasureSpace: p.space.measureSpace, Reread: newRereader(p).answer, SendLeftFiles: leftFilesSender(p)}
 }
 
 // resolveOutputRef returns the reference under which the output of an attempt is stored.

@@ -77,6 +77,7 @@ type Slot struct {
 	namingMu sync.Mutex      // for the outputs of the tasks of a warm program, which share naming
 
 	reads slotReads
+	notes slotNotes
 
 	outputs *taskOutputs // of the current task; nil: it has none
 
@@ -200,6 +201,7 @@ func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report, awaitFiles
 	s.limitURLs.close()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
 	awaitFiles()
+	s.notes.end(s, &w.exec, w.failedAttempt != 0 || w.exit.ExitCode != 0, false)
 	s.leaveDir(&w.exec)
 	s.workdir.CloseGuests(&w.guests)
 	s.warm = nil
@@ -347,11 +349,13 @@ func (s *Slot) runCurrent(r *Result) {
 	}
 	if err == nil {
 		err = s.buildCommand(c)
+		s.notes.begin(s, c)
 	}
 	if err != nil {
 		r.SetNotStarted(err)
 		r.Lost = errors.Is(err, supervisor.ErrLeaving) || s.p.outputsCtx.Err() != nil
 		s.endSaving(c, r)
+		s.notes.end(s, c, true, false)
 	} else {
 		c.changedInput = s.prep.inputCheck.ChangedRecently()
 		s.execute(c, r)
@@ -360,6 +364,7 @@ func (s *Slot) runCurrent(r *Result) {
 		}
 		s.outputs.saveOfTask(c, r)
 		saved := s.endSaving(c, r)
+		s.notes.end(s, c, !r.succeeded(), r.Abandoned)
 		if r.Abandoned {
 			s.workdir.Abandon()
 			return // the next agent does the rest

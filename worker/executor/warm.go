@@ -275,6 +275,7 @@ func (x *warmRun) start() (err error) {
 	if err := s.buildCommand(c); err != nil {
 		return err
 	}
+	s.notes.begin(s, c)
 	s.setUpSession(w, t)
 	if x.tasks.overlap != nil {
 		w.session.Draws, w.session.Replacements = fillsBatches(t), &s.replacements

@@ -5,6 +5,7 @@ package logs
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +42,8 @@ type Source struct {
 	MeasureSpace func(context.Context) (*volleyv1.PlaceSpace, error)
 	// Reread answers LogRequest.reread with its data; nil: that is refused.
 	Reread func(context.Context, *volleyv1.LogRequest) ([]byte, error)
+	// SendLeftFiles answers LogRequest.left_files for a result of Workdir; nil: that is refused.
+	SendLeftFiles func(w io.Writer, dir string, q *volleyv1.LeftFilesQuery) error
 }
 
 // Server answers the log requests of one session.
@@ -200,6 +203,9 @@ func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([
 			return err
 		}
 		return emit(data)
+	}
+	if r.GetLeftFiles() != nil && s.SendLeftFiles != nil {
+		return s.SendLeftFiles(writerFunc(emit), s.Workdir(s.refOf(r)), r.GetLeftFiles())
 	}
 	if r.GetReread() != nil && s.Reread != nil {
 		data, err := s.Reread(ctx, r)

@@ -340,7 +340,7 @@ func RemoveUnneeded(out *output.Store, work string, unneeded func(jobs []uint64)
 
 func removeJob(out *output.Store, work string, number uint64, id string) error {
 	defer workdir.RemoveDeadLinks(work, id)
-	return errors.Join(out.RemoveJob(number), os.RemoveAll(filepath.Join(work, id)))
+	return errors.Join(out.RemoveJob(number), os.RemoveAll(filepath.Join(work, id)), os.RemoveAll(workdir.NotesDir(work, id)))
 }
 
 // jobsWithFiles returns the jobs that have output or working directories here, sorted.

@@ -87,3 +87,6 @@ func attemptName(index uint64, attempt uint32) string {
 const bucketSize = 1000
 
 func bucketName(index uint64) string { return strconv.FormatUint(index/bucketSize, 10) }
+
+// NotesDir returns the directory in which a worker notes how it has started the tasks of a job. It goes with the job.
+func NotesDir(root, job string) string { return filepath.Join(filepath.Dir(root), "notes", job) }

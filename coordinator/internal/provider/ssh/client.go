@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
@@ -25,6 +26,8 @@ var remoteFunctions string
 type client struct {
 	destination string
 	options     []string
+	// defaults are our options for what the user has not set. The first call runs ssh.
+	defaults func() []string
 	// prefix and the id of a launch make its directory on the host.
 	prefix string
 	// tunnelTo is this coordinator. Empty: workers connect directly.
@@ -40,13 +43,14 @@ func newClient(cfg provider.Config, name string) (*client, error) {
 		return nil, fmt.Errorf("host %q: want [USER@]HOST[:PORT]", name)
 	}
 	c := &client{destination: m[1] + strings.Trim(m[2], "[]") + m[4], prefix: "/tmp/volley-" + shell.Mark(cfg.Cluster, cfg.Pool, name) + "-"}
-	// The first value of an option counts. An open master is used, but none is made: it would outlive us.
-	// A LocalForward of the user's may well fail.
-	c.options = strings.Fields("-T -x -oBatchMode=yes -oRemoteCommand=none -oControlMaster=no -oExitOnForwardFailure=no")
+	// The first value of an option counts. Nothing works without these: a LocalForward of the user's fails in
+	// every session but one.
+	c.options = strings.Fields("-T -x -oRemoteCommand=none -oExitOnForwardFailure=no")
 	if m[3] != "" {
 		c.options = append(c.options, "-p", m[3])
 	}
-	c.options = slices.Concat(c.options, cfg.Settings.GetSsh().GetOptions(), []string{"-oConnectTimeout=10", "-oServerAliveInterval=5"})
+	c.options = append(c.options, cfg.Settings.GetSsh().GetOptions()...)
+	c.defaults = sync.OnceValue(func() []string { return defaultOptions(readUserSettings(c.options, c.destination)) })
 	if len(cfg.Settings.GetJoinAddrs()) == 0 {
 		c.tunnelTo = cfg.Addr
 	}
@@ -54,8 +58,8 @@ func newClient(cfg provider.Config, name string) (*client, error) {
 }
 
 func (c *client) runCommand(ctx context.Context, stdin io.Reader, line string, options ...string) (string, error) {
-	env := append(os.Environ(), "SSH_ASKPASS_REQUIRE=never") // BatchMode does not reach the ssh of a ProxyJump
-	return shell.Run(ctx, env, stdin, slices.Concat([]string{"ssh"}, options, c.options, []string{"--", c.destination, line})...)
+	env := append([]string{"SSH_ASKPASS_REQUIRE=never"}, os.Environ()...) // BatchMode does not reach the ssh of a ProxyJump
+	return shell.Run(ctx, env, stdin, slices.Concat([]string{"ssh"}, options, c.defaults(), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})...)
 }
 
 // answers are the values that remote.sh has printed, by key.
